@@ -60,6 +60,13 @@ def payload_root(payload):
     return tree_root(elements)
 
 
+def once(seen, kind, value):
+    """Ends the program if the policy repeats something, because a witness could then count twice."""
+    (kind, value) not in seen or sys.exit(f"the policy repeats a {kind}")
+    seen.add((kind, value))
+    return value
+
+
 def check(receipt):
     proof, text, lines = receipt.split("\n\n")
     header, extra, index, *path = proof.split("\n")
@@ -70,19 +77,23 @@ def check(receipt):
     lines = [line.split(" ")[1:] for line in lines.removesuffix("\n").split("\n")]
     lines = [(name, b64(signature)) for name, signature in lines]
 
-    logs, held, quorum = [], {}, None
+    logs, held, quorum, seen = [], {}, None, set()
     for line in open(sys.argv[2]):
         kind, *words = line.split() or ["#"]
         if kind == "log":
-            logs += [key for key in [vkey(words[0])] if key[0] == origin]
+            key = vkey(words[0])
+            once(seen, "key", key[3])
+            key[0] == origin and logs.append(key)
         elif kind == "witness":
             key = vkey(words[1])
+            once(seen, "witness", key[0])
+            once(seen, "key", key[3])
             at = signed(key, text, lines)
             at and print(f"cosigned by {key[0]} at {time.strftime('%F %T', time.gmtime(at))} UTC")
             held[words[0]] = bool(at)
         elif kind == "group":
             needed = {"any": 1, "all": len(words) - 2}.get(words[1]) or int(words[1])
-            held[words[0]] = sum(held[name] for name in words[2:]) >= needed
+            held[words[0]] = sum(held[once(seen, "member", name)] for name in words[2:]) >= needed
         elif kind == "quorum":
             quorum = held.get(words[0])  # "none" is nobody's name: nothing counts
         elif kind[0] != "#":

@@ -118,9 +118,6 @@ impl WitnessPolicy {
         }
         let mut trusted: Vec<Witness> = Vec::new();
         for (key, number) in witnesses.into_iter().zip(1..) {
-            if trusted.iter().any(|other| other.key.name() == key.name()) {
-                return Err(PolicyError::Repeated { name: key.name().clone() });
-            }
             let witness = Witness { label: format!("w{number}"), key, url: None };
             witness.check(&trusted, std::slice::from_ref(&log))?;
             trusted.push(witness);
@@ -216,7 +213,8 @@ impl Witness {
         self.url.as_deref()
     }
 
-    /// Checks that the key is a witness's, and that neither another witness nor a log has it.
+    /// Checks that the key is a witness's, that neither another witness nor a log has it, and that no
+    /// other witness has its name.
     fn check(&self, others: &[Self], logs: &[LogVerifier]) -> Result<(), PolicyError> {
         let key = &self.key;
         let name = || key.name().clone();
@@ -225,7 +223,8 @@ impl Witness {
             KeyAlgorithm::Ed25519Cosignature | KeyAlgorithm::MlDsa44Cosignature => (),
         }
         let mut log_keys = logs.iter().flat_map(LogVerifier::keys);
-        let repeated = others.iter().any(|other| other.key.bytes() == key.bytes())
+        let repeated = others.iter().any(|other| other.key.name() == key.name())
+            || others.iter().any(|other| other.key.bytes() == key.bytes())
             || log_keys.any(|log| log.bytes() == key.bytes());
         if repeated { Err(PolicyError::Repeated { name: name() }) } else { Ok(()) }
     }

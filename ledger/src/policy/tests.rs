@@ -267,6 +267,15 @@ fn errors_explain_an_invalid_policy_text() {
     assert!(read(&twice).unwrap_err().to_string().contains("needs two keys"));
 }
 
+/// Otherwise one witness would be a quorum of two.
+#[test]
+fn a_policy_text_refuses_two_keys_for_one_witness() {
+    let second_key = ml_dsa_witness(1);
+    let text = format!("witness W5 {}\ngroup G 2 W1 W5\nquorum G\n", second_key.verifier());
+    let source = PolicyError::Repeated { name: name("witness.test/1") };
+    assert_eq!(read(&text), Err(PolicyTextError::Witness { line: 7, source }));
+}
+
 #[test]
 fn a_log_needs_both_of_its_keys() {
     let [ed25519, ml_dsa_44] = log().verifier().keys().map(|key| format!("log {key}\n"));

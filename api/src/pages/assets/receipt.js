@@ -45,13 +45,22 @@ async function signers(note, policy) {
   const [origin] = note.text.split("\n");
   const [held, witnesses, unverified, logs] = [{}, [], [], []];
   let enough = false;
+  // If the policy repeated one of these, a witness could count twice.
+  const seen = new Set();
+  const once = (kind, value) => {
+    demand(!seen.has(`${kind} ${value}`), `the policy repeats a ${kind}`);
+    seen.add(`${kind} ${value}`);
+  };
   for (const line of policy.split("\n")) {
     const [kind, ...words] = line.split(/\s+/);
     if (kind === "log") {
       const key = await verifierKey(words[0]);
+      once("key", hex(key.key));
       if (key.name === origin) logs.push(key);
     } else if (kind === "witness") {
       const key = await verifierKey(words[1]);
+      once("witness", key.name);
+      once("key", hex(key.key));
       const has = await signed(key, note);
       if (has) witnesses.push(key.name);
       if (has === null) unverified.push(key.name);
@@ -60,6 +69,7 @@ async function signers(note, policy) {
       const [name, least, ...members] = words;
       const needed = { any: 1, all: members.length }[least] ?? Number(least);
       demand(needed >= 1, "the policy has a group without a threshold");
+      for (const member of members) once("member", member);
       held[name] = members.filter((member) => held[member]).length >= needed;
     } else if (kind === "quorum") {
       enough = held[words[0]] === true;

@@ -272,8 +272,10 @@ fn new(file: &File) -> Result<(), Failure> {
 
 fn restore(file: &File) -> Result<(), Failure> {
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
+    let screen = SecondScreen::open()?;
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
     let words = SecretText::new(read_answer()?.to_string());
+    drop(screen);
     let key = OfflineKey::restore(&file.data, &passphrase, &words)?;
     writeln!(stdout(), "fingerprint {}", key.fingerprint())?;
     Ok(())

@@ -19,8 +19,12 @@ pub(super) struct SecondScreen {
 }
 
 impl SecondScreen {
+    /// Refuses if only the input is a terminal, because that would show typed words on its first screen.
     pub(super) fn open() -> Result<Self, Failure> {
         let is_terminal = stdout().is_terminal();
+        if !is_terminal && stdin().is_terminal() {
+            return Err("typed words would stay in the terminal: don't redirect the output".into());
+        }
         if is_terminal {
             // Switches to the second screen, clears it, and moves the cursor to its start.
             write!(stdout(), "\x1b[?1049h\x1b[2J\x1b[H")?;

@@ -36,6 +36,7 @@ mod identity;
 pub mod lightning;
 mod moved;
 mod port;
+mod progress;
 pub mod solana;
 pub mod starknet;
 #[cfg(test)]

@@ -141,7 +141,8 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// Progress of [`Self::holdings`] or [`Self::look_up`] in per cent. `None` if no such call is running.
+    /// Progress of [`Self::holdings`] or [`Self::look_up`] in per cent. `None` only if the node itself
+    /// says that it runs no scan, because the caller then soon gives up waiting for the answer.
     fn holdings_progress(&self) -> Answer<'_, Option<u8>>;
 }
 

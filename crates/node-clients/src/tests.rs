@@ -297,6 +297,24 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
     }
 }
 
+/// Otherwise reconciliation would take a long scan for one whose answer is lost.
+#[tokio::test]
+async fn a_scan_of_balances_reports_its_progress() {
+    let starknet_address = format!("0x{:064x}", 0x777_u128 << 64);
+    for (network, address, answers) in [
+        (Network::ETHEREUM, USDC, evm_balances(Value::Null)),
+        (Network::TRON, "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC", tron_balances("")),
+        (Network::STARKNET, starknet_address.as_str(), starknet_balances(Value::Null)),
+    ] {
+        let node = connect(network, serve(answers).await).unwrap();
+        assert_eq!(node.holdings_progress().await, Ok(Some(0)), "{network}");
+        let addresses: Vec<Address> = vec![address.parse().unwrap(); 4];
+        node.holdings(&addresses, &Tokens::default(), &Items::new(), 5).await.unwrap().unwrap();
+        // Three of the four addresses were done when the client asked for the last one.
+        assert_eq!(node.holdings_progress().await, Ok(Some(75)), "{network}");
+    }
+}
+
 /// Otherwise worthless coins of a test network would be credited as real ones.
 #[tokio::test]
 async fn a_node_of_a_test_network_is_refused() {

@@ -36,7 +36,7 @@ mod status;
 mod transaction;
 mod unspent;
 
-use std::sync::{Arc, atomic::AtomicU8};
+use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
@@ -49,6 +49,7 @@ use strongroom_domain::{Address, Bytes, Network, Tokens};
 use crate::hash::Hash;
 use crate::identity::ChainIdentity;
 use crate::port;
+use crate::progress::ScanProgress;
 use crate::transport::{MIB, Repeat, Transport};
 use crate::{
     Answer, ChainNode, ConnectError, Endpoint, Holdings, IsOurs, Items, NodeError, Submission,
@@ -61,8 +62,8 @@ pub struct BitcoinNode {
     rpc: Transport,
     chain: &'static Chain,
     identity: ChainIdentity,
-    /// Progress of [`ChainNode::look_up`] in per cent.
-    progress: AtomicU8,
+    /// The progress of [`ChainNode::look_up`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -78,7 +79,12 @@ impl BitcoinNode {
         // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
         // can pay any number of small ones to our addresses.
         let rpc = Transport::new(endpoint, "1.0")?.with_body_limit(512 * MIB);
-        Ok(Self { rpc, chain, identity: ChainIdentity::default(), progress: AtomicU8::new(0) })
+        Ok(Self {
+            rpc,
+            chain,
+            identity: ChainIdentity::default(),
+            progress: ScanProgress::default(),
+        })
     }
 
     /// Checks that the node has the blocks that only this network has. Every other method does it

@@ -5,7 +5,6 @@
 //! main network, and continues even if the caller has gone. It runs only one scan at a time. btcd
 //! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
 
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, de::IgnoredAny};
@@ -130,8 +129,7 @@ pub(super) async fn look_up(
     let at = node.tip().await?;
     let mut held = Vec::with_capacity(coins.len());
     for (number, coin) in coins.iter().enumerate() {
-        let done = number.saturating_mul(100).checked_div(coins.len()).unwrap_or_default();
-        node.progress.store(u8::try_from(done).unwrap_or(100), Ordering::Relaxed);
+        node.progress.set(number, coins.len());
         let request = json!([&*coin.txid, coin.vout, false]);
         let Some(output) = node.ask::<Option<Output>>(LOOK_UP, request).await? else { continue };
         let Output { confirmations, value, script } = output;
@@ -147,7 +145,7 @@ pub(super) async fn look_up(
 /// See [`ChainNode::holdings_progress`](crate::ChainNode::holdings_progress).
 pub(super) async fn progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
     match scan_progress(node).await {
-        Err(error) if is_unsupported(&error) => Ok(Some(node.progress.load(Ordering::Relaxed))),
+        Err(error) if is_unsupported(&error) => node.progress.answer().await,
         answer => answer,
     }
 }

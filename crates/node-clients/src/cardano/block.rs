@@ -2,7 +2,6 @@
 //! it must spend everything in it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
 
 use serde::Deserialize;
 use strongroom_chains::cardano::asset_named;
@@ -196,8 +195,7 @@ impl CardanoNode {
         let mut held = Vec::new();
         let mut heights = BTreeMap::new();
         for (number, address) in addresses.iter().enumerate() {
-            let done = number.saturating_mul(100).checked_div(addresses.len()).unwrap_or_default();
-            self.progress.store(u8::try_from(done).unwrap_or(100), Ordering::Relaxed);
+            self.progress.set(number, addresses.len());
             // Nodes don't know addresses that were never paid.
             let unspent = absent(self.list(&format!("addresses/{address}/utxos")).await)?;
             let unspent: Vec<Unspent> = unspent.unwrap_or_default();

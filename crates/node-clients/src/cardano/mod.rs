@@ -5,7 +5,6 @@ mod block;
 mod submission;
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
@@ -18,6 +17,7 @@ use strongroom_domain::{Address, Network, Spends, Tokens};
 use crate::hash::Hash;
 use crate::identity::ChainIdentity;
 use crate::port::{Answer, Block, Holdings, IsOurs};
+use crate::progress::ScanProgress;
 use crate::transport::{Repeat, Transport};
 use crate::{
     ChainNode, ConnectError, Endpoint, Inclusion, Items, NodeError, Submission, TransactionStatus,
@@ -30,8 +30,8 @@ pub struct CardanoNode {
     api: Transport,
     network: Network,
     identity: ChainIdentity,
-    /// Progress of [`ChainNode::holdings`] in per cent.
-    progress: AtomicU8,
+    /// The progress of [`ChainNode::holdings`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -79,7 +79,7 @@ impl CardanoNode {
             api: Transport::rest(endpoint)?,
             network,
             identity: ChainIdentity::default(),
-            progress: AtomicU8::new(0),
+            progress: ScanProgress::default(),
         })
     }
 
@@ -240,6 +240,6 @@ impl ChainNode for CardanoNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async move { Ok(Some(self.progress.load(Ordering::Relaxed))) })
+        self.progress.answer()
     }
 }

@@ -12,7 +12,6 @@ mod token;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU8, Ordering};
 
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -24,6 +23,7 @@ use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
 use crate::hash::Hash;
 use crate::identity::ChainIdentity;
 use crate::port;
+use crate::progress::ScanProgress;
 use crate::transport::{Repeat, Transport};
 use crate::{
     Answer, ChainNode, ConnectError, Endpoint, Holdings, Inclusion, IsOurs, Items, NodeError,
@@ -60,8 +60,8 @@ pub struct EthereumNode {
     rpc: Transport,
     chain: Chain,
     identity: ChainIdentity,
-    /// Progress of [`ChainNode::holdings`] in per cent.
-    progress: AtomicU8,
+    /// The progress of [`ChainNode::holdings`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -75,7 +75,12 @@ impl EthereumNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: Chain) -> Result<Self, NodeError> {
         let rpc = Transport::new(endpoint, "2.0")?;
-        Ok(Self { rpc, chain, identity: ChainIdentity::default(), progress: AtomicU8::new(0) })
+        Ok(Self {
+            rpc,
+            chain,
+            identity: ChainIdentity::default(),
+            progress: ScanProgress::default(),
+        })
     }
 
     /// Checks the node's chain id. Every other method does it too, once and after every outage.
@@ -315,8 +320,7 @@ impl EthereumNode {
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
         let mut holdings = Holdings::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
-            let done = number.saturating_mul(100).checked_div(addresses.len()).unwrap_or_default();
-            self.progress.store(u8::try_from(done).unwrap_or(100), Ordering::Relaxed);
+            self.progress.set(number, addresses.len());
             let coins = Amount::new(self.balance(address, at).await?);
             holdings.add(address, network.native_asset(), Some(coins));
             for (asset, token) in &fungible {
@@ -423,6 +427,6 @@ impl ChainNode for EthereumNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async move { Ok(Some(self.progress.load(Ordering::Relaxed))) })
+        self.progress.answer()
     }
 }

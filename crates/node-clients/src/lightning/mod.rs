@@ -264,6 +264,6 @@ impl ChainNode for LightningNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async { Ok(None) })
+        Box::pin(async { Ok(Some(0)) })
     }
 }

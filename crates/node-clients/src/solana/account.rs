@@ -4,7 +4,6 @@
 
 use std::collections::BTreeSet;
 use std::ops::Range;
-use std::sync::atomic::Ordering;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
@@ -233,9 +232,7 @@ impl SolanaNode {
         let mut height = self.last_slot().await?;
         let mut held = Vec::new();
         for (number, part) in wanted.chunks(MAX_ACCOUNTS).enumerate() {
-            let done = number.saturating_mul(MAX_ACCOUNTS).saturating_mul(100);
-            let done = done.checked_div(wanted.len()).unwrap_or_default();
-            self.progress.store(u8::try_from(done).unwrap_or(100), Ordering::Relaxed);
+            self.progress.set(number.saturating_mul(MAX_ACCOUNTS), wanted.len());
             let places: Vec<_> = part.iter().map(|(_, _, place)| place.clone()).collect();
             let (slot, accounts) = self.accounts(&places).await?;
             height = slot;

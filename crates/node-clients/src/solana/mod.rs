@@ -12,7 +12,6 @@ mod block;
 mod submission;
 
 use std::collections::VecDeque;
-use std::sync::atomic::{AtomicU8, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
@@ -27,6 +26,7 @@ use strongroom_domain::{Address, Amount, Bytes, Network, Token, Tokens};
 
 use crate::identity::ChainIdentity;
 use crate::port::{Answer, Block, Holdings, IsOurs};
+use crate::progress::ScanProgress;
 use crate::transport::{Repeat, Transport};
 use crate::{
     ChainNode, ConnectError, Endpoint, Inclusion, Items, NodeError, Submission, TransactionStatus,
@@ -53,8 +53,8 @@ pub struct SolanaNode {
     /// The blockhashes that were returned with fees, and the last block that can contain a transaction
     /// with each.
     blockhashes: Mutex<VecDeque<(String, u64)>>,
-    /// Progress of [`ChainNode::holdings`] in per cent.
-    progress: AtomicU8,
+    /// The progress of [`ChainNode::holdings`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -121,7 +121,7 @@ impl SolanaNode {
             network,
             identity: ChainIdentity::default(),
             blockhashes: Mutex::default(),
-            progress: AtomicU8::new(0),
+            progress: ScanProgress::default(),
         })
     }
 
@@ -324,6 +324,6 @@ impl ChainNode for SolanaNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async move { Ok(Some(self.progress.load(Ordering::Relaxed))) })
+        self.progress.answer()
     }
 }

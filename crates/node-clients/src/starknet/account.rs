@@ -125,7 +125,8 @@ impl StarknetNode {
         let assets = assets.filter_map(|asset| Some((asset, contract(asset, tokens)?)));
         let assets: Vec<_> = assets.collect();
         let mut holdings = Holdings::at(BlockRef { height, hash });
-        for address in addresses {
+        for (number, address) in addresses.iter().enumerate() {
+            self.progress.set(number, addresses.len());
             for (asset, token) in &assets {
                 let balance = self.balance(&self.word(address)?, token, height).await?;
                 holdings.add(address, *asset, balance);

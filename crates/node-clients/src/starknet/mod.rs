@@ -16,6 +16,7 @@ use strongroom_domain::{Address, Network, Spends, Tokens};
 
 use crate::identity::ChainIdentity;
 use crate::port::{Answer, Block, Holdings, IsOurs};
+use crate::progress::ScanProgress;
 use crate::transport::{Repeat, Transport};
 use crate::{ChainNode, ConnectError, Endpoint, Items, NodeError, Submission, TransactionStatus};
 use block::Header;
@@ -29,6 +30,8 @@ pub struct StarknetNode {
     rpc: Transport,
     network: Network,
     identity: ChainIdentity,
+    /// The progress of [`ChainNode::holdings`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -48,7 +51,7 @@ impl StarknetNode {
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         let rpc = Transport::new(endpoint, "2.0")?;
         let identity = ChainIdentity::default();
-        Ok(Self { rpc, network, identity })
+        Ok(Self { rpc, network, identity, progress: ScanProgress::default() })
     }
 
     /// Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
@@ -158,6 +161,6 @@ impl ChainNode for StarknetNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async { Ok(None) })
+        self.progress.answer()
     }
 }

@@ -117,7 +117,8 @@ impl TronNode {
         tokens: &Tokens,
     ) -> Result<Option<Holdings>, NodeError> {
         let mut holdings = Holdings::at(self.last_block().await?.at());
-        for address in addresses {
+        for (number, address) in addresses.iter().enumerate() {
+            self.progress.set(number, addresses.len());
             let request = json!({ "address": address, "visible": true });
             let coins: Coins = self.ask("walletsolidity/getaccount", request).await?;
             let coins = Amount::new(coins.balance.into());

@@ -20,6 +20,7 @@ use strongroom_domain::{Address, Network, Token, Tokens};
 
 use crate::identity::ChainIdentity;
 use crate::port::{Answer, Block, Holdings, IsOurs};
+use crate::progress::ScanProgress;
 use crate::transport::{Repeat, Transport};
 use crate::{ChainNode, ConnectError, Endpoint, Items, NodeError, Submission, TransactionStatus};
 
@@ -27,6 +28,8 @@ pub struct TronNode {
     http: Transport,
     network: Network,
     identity: ChainIdentity,
+    /// The progress of [`ChainNode::holdings`].
+    progress: ScanProgress,
 }
 
 pub(crate) fn connect(
@@ -53,7 +56,7 @@ impl TronNode {
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
         let http = Transport::plain(endpoint)?;
         let identity = ChainIdentity::default();
-        Ok(Self { http, network, identity })
+        Ok(Self { http, network, identity, progress: ScanProgress::default() })
     }
 
     /// The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
@@ -160,6 +163,6 @@ impl ChainNode for TronNode {
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {
-        Box::pin(async { Ok(None) })
+        self.progress.answer()
     }
 }

@@ -228,15 +228,13 @@ pub fn read(text: &str, version: u32) -> Result<Policy, PolicyFileError> {
         .into_iter()
         .map(|(network, text)| upkeep(network, text).map(|upkeep| (network, upkeep)));
     let destinations = file.destinations.into_iter().map(destination);
-    // Rules name amounts of tokens, so the decimals must be known first.
     let tokens =
         file.tokens.into_iter().map(|(asset, text)| token(asset, text).map(|token| (asset, token)));
     let tokens = Tokens(tokens.collect::<Result<_, PolicyFileError>>()?);
-    let rules = file.rules.into_iter().map(|text| text.read(&tokens));
-    let policy = Policy {
+    let mut policy = Policy {
         version,
         destinations: destinations.collect::<Result<_, PolicyFileError>>()?,
-        rules: rules.collect::<Result<_, _>>()?,
+        rules: Vec::new(),
         confirmations: file.confirmations,
         settled_after: file.settled_after,
         cancellation_fees: cancellation_fees.collect::<Result<_, PolicyFileError>>()?,
@@ -255,6 +253,9 @@ pub fn read(text: &str, version: u32) -> Result<Policy, PolicyFileError> {
         }),
         compliance: file.compliance.map(ComplianceText::rules),
     };
+    // Rules name amounts of tokens and values, so the decimals and the currency must be known first.
+    let rules = file.rules.into_iter().map(|text| text.read(&policy));
+    policy.rules = rules.collect::<Result<_, _>>()?;
     policy.check()?;
     Ok(policy)
 }
@@ -327,7 +328,7 @@ pub fn write(policy: &Policy) -> Result<String, PolicyFileError> {
         }),
         compliance: policy.compliance.clone().map(ComplianceText::of),
         destinations: policy.destinations.iter().map(destination).collect(),
-        rules: policy.rules.iter().map(|rule| RuleText::write(rule, &policy.tokens)).collect(),
+        rules: policy.rules.iter().map(|rule| RuleText::write(rule, policy)).collect(),
     };
     Ok(toml::to_string_pretty(&text)?)
 }

@@ -64,6 +64,16 @@ fn a_policy_that_is_written_is_read_back_the_same() {
 }
 
 #[test]
+fn a_policy_in_euros_has_no_values_in_dollars() {
+    let mixed = FULL.replace("reference = \"usd\"", "reference = \"eur\"");
+    let error = read(&mixed, 1).unwrap_err().to_string();
+    assert!(error.contains("`50000.00 usd` is not in eur"), "{error}");
+    let in_euros = mixed.replace("50000.00 usd", "50000.00 eur");
+    let text = write(&read(&in_euros, 1).unwrap()).unwrap();
+    assert!(text.contains("over = \"50000.00 eur\""), "{text}");
+}
+
+#[test]
 fn the_allowlist_can_have_everybody_on_lightning() {
     let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
                   [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\

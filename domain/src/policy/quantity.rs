@@ -1,7 +1,7 @@
 //! Quantities in policy files, such as `2.5 litecoin-regtest/ltc`, `10000.00 usd` and `20 transfers`.
 //! Nothing is rounded: too many decimal places are refused.
 
-use super::{Label, VelocityLimit};
+use super::{Label, Policy, VelocityLimit};
 use crate::{Amount, Asset, Tokens};
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -16,6 +16,8 @@ pub enum QuantityError {
         "the policy has no token `{0}`: add `[tokens.\"{0}\"]`, so that its decimals are known"
     )]
     Token(Asset),
+    #[error("`{text}` is not in {currency}, the currency of the policy's prices")]
+    Currency { text: String, currency: Label },
     #[error(
         "`{0}` doesn't say who must approve: write `<count> of <group>`, such as `2 of treasury`"
     )]
@@ -35,12 +37,9 @@ impl QuantityError {
 /// Decimal places of a currency.
 pub const CENTS: u8 = 2;
 
-/// Written after each value. Values are in the currency of the policy's price source, whatever currency a file names.
-const REFERENCE: &str = "usd";
-
 impl VelocityLimit {
-    /// Reads an amount of an asset, a value or a number of transfers.
-    pub(super) fn read(text: &str, tokens: &Tokens) -> Result<Self, QuantityError> {
+    /// Reads an amount of an asset, a value in the currency of the policy's prices, or a number of transfers.
+    pub(super) fn read(text: &str, policy: &Policy) -> Result<Self, QuantityError> {
         let unknown = || QuantityError::Unit(text.to_owned());
         let (number, unit) = text.split_once(' ').ok_or_else(unknown)?;
         if unit == "transfers" {
@@ -52,7 +51,7 @@ impl VelocityLimit {
         if let Ok(asset) = unit.parse::<Asset>() {
             return Ok(Self::Amount {
                 asset,
-                units: parse_amount(number, places(tokens, asset)?)?,
+                units: parse_amount(number, places(&policy.tokens, asset)?)?,
             });
         }
         // An id has no `/`. Otherwise a mistyped asset would count as a currency.
@@ -60,18 +59,28 @@ impl VelocityLimit {
         if !is_currency {
             return Err(unknown());
         }
+        // Without a price source, `Policy::check` refuses every value.
+        let currency = policy.prices.as_ref().map(|source| &source.reference);
+        if let Some(currency) = currency.filter(|currency| currency.to_string() != unit) {
+            return Err(QuantityError::Currency {
+                text: text.to_owned(),
+                currency: currency.clone(),
+            });
+        }
         Ok(Self::Value { minor_units: parse_amount(number, CENTS)? })
     }
 
-    /// The policy was checked, so it has every token of which a rule names an amount.
-    pub(super) fn write(self, tokens: &Tokens) -> String {
+    /// The policy was checked, so it has every token of which a rule names an amount, and a price source
+    /// if a rule names a value.
+    pub(super) fn write(self, policy: &Policy) -> String {
         match self {
             Self::Amount { asset, units } => {
-                let places = tokens.decimals(asset).unwrap_or_default();
+                let places = policy.tokens.decimals(asset).unwrap_or_default();
                 format!("{} {asset}", format_amount(units, places))
             }
             Self::Value { minor_units } => {
-                format!("{} {REFERENCE}", minor_units.with_decimals(CENTS))
+                let currency = policy.prices.as_ref().map(|source| source.reference.to_string());
+                format!("{} {}", minor_units.with_decimals(CENTS), currency.unwrap_or_default())
             }
             Self::Count { transfers } => format!("{transfers} transfers"),
         }
@@ -81,9 +90,9 @@ impl VelocityLimit {
 /// Reads an amount of an asset, in base units.
 pub(super) fn read_asset_amount(
     text: &str,
-    tokens: &Tokens,
+    policy: &Policy,
 ) -> Result<(Asset, Amount), QuantityError> {
-    match VelocityLimit::read(text, tokens)? {
+    match VelocityLimit::read(text, policy)? {
         VelocityLimit::Amount { asset, units } => Ok((asset, units)),
         VelocityLimit::Value { .. } | VelocityLimit::Count { .. } => {
             Err(QuantityError::wanted(text, "an amount of an asset"))
@@ -123,11 +132,12 @@ pub fn format_amount(amount: Amount, places: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::policy::world::{label, policy};
 
     #[test]
     fn quantities_are_read_to_the_last_unit() {
         let asset: Asset = "litecoin-regtest/ltc".parse().unwrap();
-        let read = |text| VelocityLimit::read(text, &Tokens::default()).unwrap();
+        let read = |text| VelocityLimit::read(text, &policy([])).unwrap();
         let units = Amount::new(250_000_000);
         assert_eq!(read("2.5 litecoin-regtest/ltc"), VelocityLimit::Amount { asset, units });
         let minor_units = Amount::new(1_000_005);
@@ -138,8 +148,20 @@ mod tests {
     }
 
     #[test]
+    fn a_value_is_in_the_currency_of_the_prices() {
+        let mut in_euros = policy([]);
+        in_euros.prices.as_mut().unwrap().reference = label("eur");
+        let value = VelocityLimit::read("10.50 eur", &in_euros).unwrap();
+        assert_eq!(value.write(&in_euros), "10.50 eur");
+        for wrong in ["10.50 usd", "20 transfer"] {
+            let error = QuantityError::Currency { text: wrong.to_owned(), currency: label("eur") };
+            assert_eq!(VelocityLimit::read(wrong, &in_euros), Err(error));
+        }
+    }
+
+    #[test]
     fn a_quantity_that_would_be_rounded_is_refused() {
-        let read = |text| VelocityLimit::read(text, &Tokens::default());
+        let read = |text| VelocityLimit::read(text, &policy([]));
         for wrong in ["0.000000001 litecoin-regtest/ltc", "1.001 usd", "1.5 transfers"] {
             assert!(matches!(read(wrong), Err(QuantityError::Decimal { .. })), "{wrong}");
         }

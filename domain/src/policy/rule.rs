@@ -1,7 +1,7 @@
 //! One rule of a policy: which transfers it applies to, and what it demands of them.
 
-use super::{Demand, Label, QuantityError, VelocityLimit, evaluate::fits};
-use crate::{Amount, Asset, ClientId, Network, PersonId, Tokens, WalletId, wallet::Tier};
+use super::{Demand, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
+use crate::{Amount, Asset, ClientId, Network, PersonId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -51,8 +51,8 @@ pub enum Threshold {
 }
 
 impl Threshold {
-    pub(super) fn read(text: &str, tokens: &Tokens) -> Result<Self, QuantityError> {
-        match VelocityLimit::read(text, tokens)? {
+    pub(super) fn read(text: &str, policy: &Policy) -> Result<Self, QuantityError> {
+        match VelocityLimit::read(text, policy)? {
             VelocityLimit::Amount { asset, units } => Ok(Self::Amount { asset, units }),
             VelocityLimit::Value { minor_units } => Ok(Self::Value { minor_units }),
             VelocityLimit::Count { .. } => Err(QuantityError::wanted(text, "an amount or a value")),

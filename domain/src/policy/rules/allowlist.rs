@@ -65,11 +65,11 @@ impl RuleKind for Allowlist {
 impl RuleParameters for Allowlist {
     type InFile = AllowlistText;
 
-    fn read(text: AllowlistText, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(text: AllowlistText, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { cooling_off_s: text.cooling_off.0 })
     }
 
-    fn write(&self, _: &Tokens) -> AllowlistText {
+    fn write(&self, _: &Policy) -> AllowlistText {
         AllowlistText { cooling_off: Span(self.cooling_off_s) }
     }
 

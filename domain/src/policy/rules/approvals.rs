@@ -37,11 +37,11 @@ impl RuleParameters for Approvals {
     /// Such as `2 of treasury`.
     type InFile = Vec<String>;
 
-    fn read(texts: Vec<String>, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(texts: Vec<String>, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { require: read_requirements(&texts)? })
     }
 
-    fn write(&self, _: &Tokens) -> Vec<String> {
+    fn write(&self, _: &Policy) -> Vec<String> {
         self.require.iter().map(ToString::to_string).collect()
     }
 

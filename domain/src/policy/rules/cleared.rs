@@ -64,11 +64,11 @@ impl RuleKind for Cleared {
 impl RuleParameters for Cleared {
     type InFile = ClearedText;
 
-    fn read(text: ClearedText, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(text: ClearedText, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { check: text.check, max_age_s: text.max_age.0 })
     }
 
-    fn write(&self, _: &Tokens) -> ClearedText {
+    fn write(&self, _: &Policy) -> ClearedText {
         ClearedText { check: self.check.clone(), max_age: Span(self.max_age_s) }
     }
 

@@ -30,11 +30,11 @@ impl RuleKind for Delay {
 impl RuleParameters for Delay {
     type InFile = Span;
 
-    fn read(span: Span, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(span: Span, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { seconds: span.0 })
     }
 
-    fn write(&self, _: &Tokens) -> Span {
+    fn write(&self, _: &Policy) -> Span {
         Span(self.seconds)
     }
 

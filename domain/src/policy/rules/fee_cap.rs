@@ -47,14 +47,14 @@ impl RuleKind for FeeCap {
 impl RuleParameters for FeeCap {
     type InFile = FeeCapText;
 
-    fn read(text: FeeCapText, tokens: &Tokens) -> Result<Self, QuantityError> {
-        let (asset, most) = read_asset_amount(&text.most, tokens)?;
+    fn read(text: FeeCapText, policy: &Policy) -> Result<Self, QuantityError> {
+        let (asset, most) = read_asset_amount(&text.most, policy)?;
         Ok(Self { asset, most })
     }
 
-    fn write(&self, tokens: &Tokens) -> FeeCapText {
+    fn write(&self, policy: &Policy) -> FeeCapText {
         let most = VelocityLimit::Amount { asset: self.asset, units: self.most };
-        FeeCapText { most: most.write(tokens) }
+        FeeCapText { most: most.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {

@@ -89,11 +89,11 @@ impl RuleKind for Hours {
 impl RuleParameters for Hours {
     type InFile = HoursText;
 
-    fn read(text: HoursText, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(text: HoursText, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { days: text.days, from_minute: text.from.0, to_minute: text.to.0 })
     }
 
-    fn write(&self, _: &Tokens) -> HoursText {
+    fn write(&self, _: &Policy) -> HoursText {
         HoursText {
             days: self.days.clone(),
             from: MinuteOfDay(self.from_minute),

@@ -86,10 +86,11 @@ trait RuleParameters: Sized {
     /// Their form in a policy file, such as `"1h"` in `delay = "1h"`.
     type InFile;
 
-    fn read(text: Self::InFile, tokens: &Tokens) -> Result<Self, QuantityError>;
+    /// Takes tokens and the currency from the policy, which has no rules yet.
+    fn read(text: Self::InFile, policy: &Policy) -> Result<Self, QuantityError>;
 
     /// [`Self::read`] returns the same parameters.
-    fn write(&self, tokens: &Tokens) -> Self::InFile;
+    fn write(&self, policy: &Policy) -> Self::InFile;
 
     /// Whether one officer alone can put them in force, because they allow nothing more than the
     /// `old` ones, or than a policy without the rule. If in doubt, it must say no.
@@ -182,7 +183,7 @@ macro_rules! rules {
 
         impl RuleText {
             /// Returns all demands, although a rule must have exactly one.
-            fn demands(&mut self, tokens: &Tokens) -> Result<Vec<Demand>, QuantityError> {
+            fn demands(&mut self, policy: &Policy) -> Result<Vec<Demand>, QuantityError> {
                 let mut demands = Vec::new();
                 $(match self.$switch {
                     Some(true) => demands.push(Demand::$Switch),
@@ -190,7 +191,7 @@ macro_rules! rules {
                     None => {}
                 })*
                 $(if let Some(text) = self.$field.take() {
-                    demands.push($Rule::read(text, tokens)?.into());
+                    demands.push($Rule::read(text, policy)?.into());
                 })*
                 Ok(demands)
             }
@@ -200,14 +201,14 @@ macro_rules! rules {
             }
 
             /// [`Self::read`] returns the same rule.
-            pub fn write(rule: &PolicyRule, tokens: &Tokens) -> Self {
+            pub fn write(rule: &PolicyRule, policy: &Policy) -> Self {
                 let scope = rule.scope.clone();
-                let over = scope.over.map(|over| VelocityLimit::from(over).write(tokens));
+                let over = scope.over.map(|over| VelocityLimit::from(over).write(policy));
                 let id = Some(rule.id.clone());
                 let mut text = Self { id, $($set: scope.$set,)* over, ..Self::default() };
                 match &rule.demand {
                     $(Demand::$Switch => text.$switch = Some(true),)*
-                    $(Demand::$Rule(rule) => text.$field = Some(rule.write(tokens)),)*
+                    $(Demand::$Rule(rule) => text.$field = Some(rule.write(policy)),)*
                 }
                 text
             }
@@ -267,12 +268,13 @@ pub enum RuleTextError {
 }
 
 impl RuleText {
-    pub fn read(mut self, tokens: &Tokens) -> Result<PolicyRule, RuleTextError> {
+    /// Takes only tokens and the currency from the policy.
+    pub fn read(mut self, policy: &Policy) -> Result<PolicyRule, RuleTextError> {
         let Some(id) = self.id.take() else { return Err(RuleTextError::Nameless) };
         let wrong = |reason| RuleTextError::Quantity { rule: id.clone(), reason };
-        let over = self.over.as_deref().map(|text| Threshold::read(text, tokens)).transpose();
+        let over = self.over.as_deref().map(|text| Threshold::read(text, policy)).transpose();
         let over = over.map_err(wrong)?;
-        let mut demands = self.demands(tokens).map_err(wrong)?;
+        let mut demands = self.demands(policy).map_err(wrong)?;
         let (Some(demand), true) = (demands.pop(), demands.is_empty()) else {
             return Err(RuleTextError::Demands(id));
         };

@@ -42,11 +42,11 @@ impl RuleKind for Compromise {
 impl RuleParameters for Compromise {
     type InFile = OnCompromise;
 
-    fn read(answer: OnCompromise, _: &Tokens) -> Result<Self, QuantityError> {
+    fn read(answer: OnCompromise, _: &Policy) -> Result<Self, QuantityError> {
         Ok(Self { answer })
     }
 
-    fn write(&self, _: &Tokens) -> OnCompromise {
+    fn write(&self, _: &Policy) -> OnCompromise {
         self.answer
     }
 

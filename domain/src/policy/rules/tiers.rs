@@ -132,9 +132,9 @@ impl RuleKind for Tiers {
 impl RuleParameters for Tiers {
     type InFile = TiersText;
 
-    fn read(text: TiersText, tokens: &Tokens) -> Result<Self, QuantityError> {
+    fn read(text: TiersText, policy: &Policy) -> Result<Self, QuantityError> {
         let (measure, places) = match (text.asset, text.by_value) {
-            (Some(asset), None) => (Measure::AssetAmount(asset), places(tokens, asset)?),
+            (Some(asset), None) => (Measure::AssetAmount(asset), places(&policy.tokens, asset)?),
             (None, Some(true)) => (Measure::ReferenceValue, CENTS),
             _ => {
                 let wanted = "complete: write either `asset = \"…\"` or `by-value = true`";
@@ -149,9 +149,9 @@ impl RuleParameters for Tiers {
         Ok(Self { measure, steps: text.steps.into_iter().map(step).collect::<Result<_, _>>()? })
     }
 
-    fn write(&self, tokens: &Tokens) -> TiersText {
+    fn write(&self, policy: &Policy) -> TiersText {
         let asset = self.only_asset();
-        let places = asset.map_or(CENTS, |asset| tokens.decimals(asset).unwrap_or_default());
+        let places = asset.map_or(CENTS, |asset| policy.tokens.decimals(asset).unwrap_or_default());
         let step = |step: &Step| StepText {
             up_to: format_amount(step.up_to, places),
             require: step.require.iter().map(ToString::to_string).collect(),

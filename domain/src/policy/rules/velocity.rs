@@ -161,13 +161,13 @@ impl RuleKind for Velocity {
 impl RuleParameters for Velocity {
     type InFile = VelocityText;
 
-    fn read(text: VelocityText, tokens: &Tokens) -> Result<Self, QuantityError> {
-        let most = VelocityLimit::read(&text.most, tokens)?;
+    fn read(text: VelocityText, policy: &Policy) -> Result<Self, QuantityError> {
+        let most = VelocityLimit::read(&text.most, policy)?;
         Ok(Self { window_s: text.window.0, per: text.per, most })
     }
 
-    fn write(&self, tokens: &Tokens) -> VelocityText {
-        VelocityText { window: Span(self.window_s), per: self.per, most: self.most.write(tokens) }
+    fn write(&self, policy: &Policy) -> VelocityText {
+        VelocityText { window: Span(self.window_s), per: self.per, most: self.most.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {

@@ -95,9 +95,9 @@ impl RuleKind for WalletCeiling {
 impl RuleParameters for WalletCeiling {
     type InFile = CeilingText;
 
-    fn read(text: CeilingText, tokens: &Tokens) -> Result<Self, QuantityError> {
-        let (asset, most) = read_asset_amount(&text.most, tokens)?;
-        let in_same_asset = |text: &str| match read_asset_amount(text, tokens)? {
+    fn read(text: CeilingText, policy: &Policy) -> Result<Self, QuantityError> {
+        let (asset, most) = read_asset_amount(&text.most, policy)?;
+        let in_same_asset = |text: &str| match read_asset_amount(text, policy)? {
             (other_asset, amount) if other_asset == asset => Ok(amount),
             _ => Err(QuantityError::wanted(text, "an amount of the same asset as `most`")),
         };
@@ -106,8 +106,8 @@ impl RuleParameters for WalletCeiling {
         Ok(Self { asset, most, keep, low, colder: text.colder })
     }
 
-    fn write(&self, tokens: &Tokens) -> CeilingText {
-        let text = |units| VelocityLimit::Amount { asset: self.asset, units }.write(tokens);
+    fn write(&self, policy: &Policy) -> CeilingText {
+        let text = |units| VelocityLimit::Amount { asset: self.asset, units }.write(policy);
         CeilingText {
             most: text(self.most),
             keep: text(self.keep),

@@ -2,7 +2,7 @@
 FROM rust:1.95-bookworm AS build
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked -p strongroom-api -p strongroom-signer -p strongroom-lightning-gate -p strongroom-replay --bins
+RUN cargo build --release --locked -p strongroom-cli -p strongroom-signer -p strongroom-lightning-gate -p strongroom-replay --bins
 
 FROM debian:bookworm-slim
 # SoftHSM stands in for an HSM's own PKCS#11 library in demonstrations.

@@ -32,7 +32,7 @@ quick-start quick-start-rest: export CARGO_PROFILE_DEV_LTO = off
 QUICK_UNOPTIMISED = libsqlite3-sys secp256k1-sys starknet-types-core frost-ed25519 "crypto-bigint@0.7"
 QUICK_BUILD = cargo build --locked --no-default-features \
 	$(foreach crate,$(QUICK_UNOPTIMISED),--config 'profile.dev.package.$(crate).opt-level=0') \
-	-p strongroom-api -p strongroom-signer -p strongroom-replay -p strongroom-tests \
+	-p strongroom-cli -p strongroom-signer -p strongroom-replay -p strongroom-tests \
 	$(if $(LIGHTNING),-p strongroom-lightning-gate)
 
 quick-start:

@@ -94,6 +94,12 @@ pub fn parse_address(network: Network, text: &str) -> Result<Address, AddressErr
     parsed.map_err(|error| explain(text, &format!("an address on {network}"), error))
 }
 
+/// Like [`parse_address`], for an address on the allowlist, which can also be `any`.
+pub fn parse_listed_address(network: Network, text: &str) -> Result<Address, AddressError> {
+    let any = text.parse::<Address>().ok().filter(Address::is_any);
+    any.map_or_else(|| parse_address(network, text), Ok)
+}
+
 /// Checks that wallets on this network can hold the token. Returns the canonical spelling of its
 /// contract.
 pub fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {

@@ -62,7 +62,8 @@ mod token;
 pub mod tron;
 
 pub use address::{
-    AddressError, KeyError, Payable, address_of, least_payment, parse_address, parse_token, payable,
+    AddressError, KeyError, Payable, address_of, least_payment, parse_address,
+    parse_listed_address, parse_token, payable,
 };
 pub use check::{Checked, TransferContext, check, check_end, check_entry};
 pub use exclusion::Exclusion;

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use futures::StreamExt as _;
 use serde_json::{Value, json};
-use strongroom_api::approval_key::ApprovalKey;
+use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Asset, FundsModel, Network};
 use uuid::Uuid;
 

@@ -53,37 +53,72 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("verified-log", &["domain", "ledger", "secrets", "replay"]),
     ("regulator", &["domain", "ledger", "secrets", "projections", "replay", "verified-log"]),
-    (
-        "compliance",
-        &[
-            "domain",
-            "ledger",
-            "chains",
-            "signer-connection",
-            "sanctions-lists",
-            "secrets",
-            "store",
-            "replay",
-            "verified-log",
-            "job-worker",
-        ],
-    ),
+    ("client", &["domain", "ledger", "secrets", "signer-connection"]),
     (
         "api",
         &[
+            "chains",
+            "commands",
             "domain",
             "ledger",
+            "node-clients",
+            "projections",
             "secrets",
-            "chains",
+            "signer-connection",
+            "store",
+        ],
+    ),
+    ("pages", &["api", "commands", "domain", "node-clients", "projections"]),
+    (
+        "server",
+        &[
+            "api",
+            "commands",
+            "domain",
+            "ledger",
+            "node-clients",
+            "pages",
+            "projections",
+            "secrets",
             "signer-connection",
             "store",
             "store-kurrentdb",
-            "node-clients",
+        ],
+    ),
+    (
+        "compliance",
+        &[
+            "api",
+            "chains",
+            "client",
+            "domain",
+            "job-worker",
+            "keystore",
+            "ledger",
+            "pages",
+            "replay",
+            "sanctions-lists",
+            "secrets",
+            "signer-connection",
+            "store",
+            "verified-log",
+        ],
+    ),
+    (
+        "cli",
+        &[
+            "api",
+            "chains",
+            "client",
             "commands",
             "compliance",
-            "projections",
+            "domain",
+            "ledger",
             "private-reserves",
-            "keystore",
+            "projections",
+            "secrets",
+            "server",
+            "store",
         ],
     ),
 ];
@@ -111,7 +146,8 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
     ("secrets", CONNECTS),
     ("signer-connection", CONNECTS),
     ("commands", &["axum", "cryptoki", "kurrentdb"]),
-    ("api", &["strongroom-signer", "strongroom-cqrs-es"]),
+    ("cli", &["strongroom-signer", "strongroom-cqrs-es"]),
+    ("client", &["strongroom-api", "strongroom-commands", "strongroom-store", "axum"]),
     (
         "replay",
         &[
@@ -149,10 +185,7 @@ const OPENS: &[&str] =
 
 /// The modules of `api/src`. Each may use only the modules after it.
 const API_MODULES: &[&str] = &[
-    "cli",
-    "compliance_site",
-    "serve",
-    "pages",
+    "connections",
     "graphql",
     "rest",
     "reports",
@@ -166,15 +199,7 @@ const API_MODULES: &[&str] = &[
     "alarms",
     "controls",
     "webhooks",
-    "charter_spec",
-    "policy_file",
-    "rehearsal",
-    "approval_key",
-    "token_key",
-    "data_directory",
-    "log_backend",
     "names",
-    "witness",
     "access",
     "state",
     "clock",
@@ -211,7 +236,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
     ),
     (
         "the institution's own Lightning node",
-        &["crates/lightning-gate/src/", "api/src/cli/mod.rs", "api/src/cli/lightning.rs"],
+        &["crates/lightning-gate/src/", "crates/cli/src/lib.rs", "crates/client/src/lightning.rs"],
     ),
     (
         "multisig wallets, which only Bitcoin's family has",
@@ -453,7 +478,7 @@ fn api_modules_use_only_lower_ones() {
         let Some(inner) = name.strip_prefix("api/src/") else { continue };
         let module = first_name(inner);
         // Tests may use every module.
-        if ["lib", "main"].contains(&module) || inner.ends_with("tests.rs") {
+        if module == "lib" || inner.ends_with("tests.rs") {
             continue;
         }
         let own = place(module).unwrap_or_else(|| panic!("add {module} to API_MODULES"));

@@ -266,7 +266,7 @@ impl Application {
     }
 
     /// What people are called. Without the names, pages still show ids.
-    pub(crate) async fn names(&self) -> Names {
+    pub async fn names(&self) -> Names {
         names::read(&self.0.parts.state).await.unwrap_or_else(|error| {
             tracing::error!(%error, "can't read the names of people");
             Names::new()

@@ -161,7 +161,7 @@ impl Application {
     }
 
     /// Empty if the wallet has no cosigners, or nothing waits for signatures.
-    pub(crate) fn cosigners(&self, id: TransferId) -> Vec<views::Cosigning> {
+    pub fn cosigners(&self, id: TransferId) -> Vec<views::Cosigning> {
         let stored = self.bus().read(|state| StoredAttempt::load(state, id));
         stored.and_then(|stored| stored.cosigners()).map(cosigner_views).unwrap_or_default()
     }

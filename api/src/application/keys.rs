@@ -187,12 +187,12 @@ impl Application {
     }
 
     /// `last` is the time of the backup, or of its last test.
-    pub(crate) fn drill_due_at(&self, last: Timestamp) -> Timestamp {
+    pub fn drill_due_at(&self, last: Timestamp) -> Timestamp {
         last.plus_seconds(self.0.parts.drill_every_s)
     }
 
     /// Returns how many tests of backups are overdue, and how many shares in use have no backup.
-    pub(crate) fn backup_counts(&self) -> (usize, usize) {
+    pub fn backup_counts(&self) -> (usize, usize) {
         let now = self.bus().now();
         self.bus().read(|state| {
             let mut overdue = 0_usize;

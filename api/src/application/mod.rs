@@ -107,7 +107,7 @@ struct Inner {
     budgets: Budgets,
 }
 
-/// What an application is made of. `serve` opens and starts these parts.
+/// What an application is made of. `crates/server` opens and starts these parts.
 pub struct ApplicationParts {
     pub bus: Bus,
     pub projections: Projections,
@@ -151,7 +151,7 @@ impl Application {
         &self.0.parts.checkpoints
     }
 
-    pub(crate) fn bus(&self) -> &Bus {
+    pub fn bus(&self) -> &Bus {
         &self.0.parts.bus
     }
 

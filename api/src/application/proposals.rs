@@ -18,7 +18,6 @@ use super::{
     operation::{post, read_json},
     views,
 };
-use crate::policy_file::listed_address;
 
 /// A policy can be half as long as an entry of the log, because the entry contains the command and its events.
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
@@ -149,7 +148,10 @@ impl Application {
 /// Converts the policy's addresses and tokens to the form that the log uses.
 pub(super) fn canonicalise(policy: &mut Policy) -> Result<(), Failure> {
     for destination in &mut policy.destinations {
-        let address = listed_address(destination.network, destination.address.as_str());
+        let address = strongroom_chains::parse_listed_address(
+            destination.network,
+            destination.address.as_str(),
+        );
         destination.address =
             address.map_err(|error| Failure::Address(format!("{}: {error}", destination.label)))?;
     }

@@ -51,7 +51,7 @@ impl Paging {
         Err(Failure::Malformed(format!("limit can't be {limit}: use 1 to {PAGE_LIMIT}")))
     }
 
-    pub(crate) fn page(self) -> Result<Page, Failure> {
+    pub fn page(self) -> Result<Page, Failure> {
         let newest_first = self.newest_first.unwrap_or(false);
         Ok(Page { limit: self.limit()?, after: self.after, newest_first })
     }
@@ -186,7 +186,7 @@ impl Application {
     }
 
     /// The keys that signers can't use at the moment, with the reasons.
-    pub(crate) fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), String> {
+    pub fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), String> {
         self.0.parts.signers.unusable_keys()
     }
 

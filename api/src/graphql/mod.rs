@@ -48,11 +48,7 @@ pub struct Graph {
 const STRANGERS: usize = 256;
 
 /// Generates the schema. Its fields call the routes of `router`.
-pub(crate) fn graph(
-    shared: &Shared,
-    limits: &Limits,
-    router: &Router,
-) -> Result<Graph, SchemaError> {
+pub fn graph(shared: &Shared, limits: &Limits, router: &Router) -> Result<Graph, SchemaError> {
     let (schema, lists) = schema::schema(document(), router);
     let breadth = Breadth { complexity: limits.graphql_complexity, lists: lists.into() };
     let schema = schema
@@ -72,7 +68,7 @@ pub(crate) fn graph(
 }
 
 /// `POST /graphql`.
-pub(crate) async fn query(
+pub async fn query(
     State(graph): State<Graph>,
     caller: Caller,
     request: Request,
@@ -85,7 +81,8 @@ pub(crate) async fn query(
 
 /// `GET /graphql`: a WebSocket with the protocol graphql-transport-ws. Clients send their token in
 /// `connection_init`, as `{"token": "sr1_…"}`, within ten seconds.
-pub(crate) async fn subscribe(
+#[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]
+pub async fn subscribe(
     State(graph): State<Graph>,
     Peer(from): Peer,
     protocol: GraphQLProtocol,

@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// Handlers get the caller from here.
-pub(crate) async fn check(
+pub async fn check(
     State(shared): State<Shared>,
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     route: MatchedPath,
@@ -69,7 +69,7 @@ pub(crate) async fn check(
 }
 
 /// Checks whether the caller of a GraphQL query may use the route that one of its fields calls.
-pub(crate) async fn check_caller(
+pub async fn check_caller(
     State(application): State<Application>,
     caller: Caller,
     route: MatchedPath,

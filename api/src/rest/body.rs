@@ -17,10 +17,10 @@ use crate::{
 const KEY: &str = "idempotency-key";
 
 /// The parameters of a query.
-pub(crate) struct QueryParameters<T>(pub(crate) T);
+pub(crate) struct QueryParameters<T>(pub T);
 
 /// An id in the path.
-pub(crate) struct Id<T>(pub(crate) T);
+pub struct Id<T>(pub T);
 
 /// Refuses other types than JSON. Without a type, JSON is assumed.
 pub(crate) async fn bytes<S: Send + Sync>(request: Request, state: &S) -> Result<Bytes, Problem> {

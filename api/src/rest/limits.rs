@@ -90,7 +90,7 @@ impl RateLimits {
 }
 
 /// Limits the time of each request, also that in which its body arrives.
-pub(crate) async fn time(State(seconds): State<u64>, request: Request, next: Next) -> Response {
+pub async fn time(State(seconds): State<u64>, request: Request, next: Next) -> Response {
     let answer = tokio::time::timeout(Duration::from_secs(seconds), next.run(request)).await;
     answer.unwrap_or_else(|_late| {
         let reason = "the answer took too long. The request may still take effect: repeat it with the same Idempotency-Key";

@@ -1,26 +1,27 @@
 //! REST: all documented routes. The handlers only translate between HTTP and `application`.
 
-pub(crate) mod authentication;
+pub mod authentication;
 mod body;
 mod controls;
 mod document;
 mod enrolment;
 mod examples;
 mod generators;
-pub(crate) mod limits;
+pub mod limits;
 mod log;
 pub mod operations;
 mod problem;
 mod reports;
 mod rows;
 mod sessions;
-pub(crate) mod system;
+pub mod system;
 
-pub(crate) use body::{Id, bytes, json};
+pub use body::Id;
+pub(crate) use body::{bytes, json};
 pub use document::document;
 pub use limits::RateLimits;
 pub use problem::{Problem, ProblemDocument, Problems};
-pub(crate) use reports::{Next, encoded, read_query};
+pub use reports::{Next, encoded, read_query};
 
 use std::{
     collections::BTreeMap,
@@ -34,12 +35,31 @@ use utoipa_axum::{router::OpenApiRouter, routes};
 use crate::{application::Application, config::Limits, sign_in::SignIn};
 
 /// An address on which the server listens. A section of the web pages can have one of its own.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct ServerAddress {
     /// The only section here. Empty: everything that has no address of its own.
     pub section: &'static str,
     /// The origin of each address, by its `section`.
     pub origins: Arc<BTreeMap<&'static str, String>>,
+    /// Whether a section's address offers an operation. The pages say this, because they know what they use.
+    pub offers: fn(section: &str, operation: &str) -> bool,
+}
+
+impl ServerAddress {
+    /// The address of a server that has no other.
+    pub fn only(offers: fn(&str, &str) -> bool) -> Self {
+        Self { section: "", origins: Arc::default(), offers }
+    }
+
+    /// Whether this address serves a section of the pages.
+    pub fn serves(&self, section: &str) -> bool {
+        self.section == self.serving_section(section)
+    }
+
+    /// The name of the address that serves a section: the section's own, or the main address, whose name is empty.
+    pub fn serving_section<'a>(&self, section: &'a str) -> &'a str {
+        if self.origins.contains_key(section) { section } else { "" }
+    }
 }
 
 /// What handlers need.
@@ -54,7 +74,7 @@ pub struct Shared {
 }
 
 impl Shared {
-    pub(crate) fn new(
+    pub fn new(
         application: Application,
         sign_in: Arc<SignIn>,
         address: ServerAddress,
@@ -72,9 +92,9 @@ impl Shared {
 
 /// What signing in needs. The compliance server has it, too.
 #[derive(Clone)]
-pub(crate) struct Entrance {
-    pub(crate) sign_in: Arc<SignIn>,
-    pub(crate) rates: Arc<RateLimits>,
+pub struct Entrance {
+    pub sign_in: Arc<SignIn>,
+    pub rates: Arc<RateLimits>,
 }
 
 impl FromRef<Shared> for Entrance {
@@ -108,7 +128,7 @@ fn documented() -> OpenApiRouter<Shared> {
 }
 
 /// Signing in and out, and a person's own sessions and passkeys.
-pub(crate) fn signing_in<S>() -> OpenApiRouter<S>
+pub fn signing_in<S>() -> OpenApiRouter<S>
 where
     S: Clone + Send + Sync + 'static,
     Entrance: FromRef<S>,
@@ -136,7 +156,7 @@ static DOCUMENTED: LazyLock<(Router<Shared>, OpenApi)> =
     LazyLock::new(|| documented().split_for_parts());
 
 /// Everything that the OpenAPI document describes.
-pub(crate) fn api() -> Router<Shared> {
+pub fn api() -> Router<Shared> {
     let (documented, _) = &*DOCUMENTED;
     documented.clone().merge(rows::routes()).merge(reports::routes())
 }

@@ -31,7 +31,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
         let (once, request) = read(operation, request).await?;
         if let Some(permission_in) = operation.permission_in_body {
             let permission = permission_in(&request)?;
-            if !shared.address.offers(&permission) {
+            if !(shared.address.offers)(shared.address.section, &permission) {
                 let id = operation.path.to_owned();
                 return Err(Problem(Failure::NotFound { what: "route", id }));
             }

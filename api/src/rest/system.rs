@@ -17,7 +17,7 @@ use crate::{
 /// Says whether the server runs.
 #[utoipa::path(get, path = "/healthz", tag = "system", security(()),
     responses((status = 200, description = "It runs.", body = String)))]
-pub(crate) async fn healthz() -> &'static str {
+pub async fn healthz() -> &'static str {
     "ok\n"
 }
 
@@ -42,21 +42,19 @@ pub(super) async fn metrics(State(application): State<Application>) -> impl Into
     ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], application.metrics_text())
 }
 
-pub(crate) async fn nowhere(request: Request) -> Problem {
+#[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]
+pub async fn nowhere(request: Request) -> Problem {
     let id = request.uri().path().to_owned();
     Problem(Failure::NotFound { what: "route", id })
 }
 
-pub(crate) async fn not_this_method() -> Problem {
+#[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]
+pub async fn not_this_method() -> Problem {
     Problem(Failure::Method)
 }
 
 /// Counts answers, and adds security headers.
-pub(crate) async fn headers(
-    State(shared): State<Shared>,
-    request: Request,
-    next: Next,
-) -> Response {
+pub async fn headers(State(shared): State<Shared>, request: Request, next: Next) -> Response {
     let mut response = next.run(request).await;
     let status = response.status();
     shared.application.metrics().answer(status.as_u16());
@@ -68,7 +66,7 @@ pub(crate) async fn headers(
 }
 
 /// Adds the security headers that every answer needs.
-pub(crate) fn protect(headers: &mut HeaderMap) {
+pub fn protect(headers: &mut HeaderMap) {
     let policy = HeaderValue::from_static("default-src 'none'; frame-ancestors 'none'");
     headers.entry(header::CONTENT_SECURITY_POLICY).or_insert(policy);
     headers.insert(header::X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));

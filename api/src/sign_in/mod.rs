@@ -16,7 +16,7 @@ mod step_up;
 pub use callers::PresentedToken;
 pub use charter_facts::CharterFacts;
 pub use enrolment::Enrolled;
-pub(crate) use passkey::CopiedPasskeys;
+pub use passkey::CopiedPasskeys;
 pub use peer::{Peer, is_proxy};
 pub use site::{CSRF_HEADER, Site, SiteError, csrf_token};
 

@@ -179,7 +179,7 @@ fn unavailable(error: &WebauthnError) -> Failure {
 
 /// Raises an alarm for each person whose passkey may have been copied (WebAuthn Level 3, section 6.1.1).
 /// It ends when a new invitation replaces the passkeys, or when the person leaves.
-pub(crate) struct CopiedPasskeys(pub(crate) Arc<SignIn>);
+pub struct CopiedPasskeys(pub Arc<SignIn>);
 
 impl Job for CopiedPasskeys {
     const NAME: &'static str = "copied-passkeys";

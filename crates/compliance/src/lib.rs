@@ -40,19 +40,25 @@
 //! - [`travel`]: exchanges personal data with other institutions.
 //! - [`cases`]: what people know about a suspicion.
 //! - [`PersonalDataJob`]: erases data whose time is over.
+//! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its
+//!   command line.
 
 pub mod cases;
+mod command;
 mod copy;
 mod custody;
 pub mod journal;
 mod lists;
 mod names;
+mod pages;
 pub mod private;
 mod reviews;
 pub mod screening;
+pub mod server;
 pub mod travel;
 mod upkeep;
 
+pub use command::ComplianceCommand;
 pub use copy::entries_of;
 pub use custody::{Custody, Settings, read_copy};
 pub use lists::{ImportError, Lists, import};

@@ -32,6 +32,7 @@
 //! - [`harden`]: keeps other processes out of this one's memory.
 //! - [`hd`]: mnemonics, seeds, and the keys that follow from them.
 
+mod confidential_url;
 mod data_key;
 mod durable_file;
 mod envelope;
@@ -46,6 +47,7 @@ mod secret_file;
 mod snapshot;
 mod terminal;
 
+pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
 pub use durable_file::{DurableFileError, Existing, sync_directory, write_durably};
 pub use kek::{DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, Passphrase, WrapError};

@@ -1,15 +1,17 @@
 //! The people of an institution, and its charter. Strongroom's own commands create the keys,
 //! passphrases and API tokens.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
-use std::path::{Path, PathBuf};
-use std::process::Command;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    path::{Path, PathBuf},
+    process::Command,
+    sync::{Arc, Mutex, PoisonError},
+};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api::approval_key::ApprovalKey;
+use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::Network;
 use strongroom_secrets::read_secret;
 use uuid::Uuid;

@@ -32,7 +32,7 @@ impl Programs {
             }
             let mut build = Command::new(std::env::var("CARGO").unwrap_or("cargo".into()));
             build.args(["build", "--quiet", "--locked", "--bins"]);
-            for package in ["api", "signer", "replay", "regulator", "gate"] {
+            for package in ["cli", "signer", "replay", "regulator", "lightning-gate"] {
                 build.args(["-p", &format!("strongroom-{package}")]);
             }
             // `cargo test` has already built most of their code in the profile `test`.

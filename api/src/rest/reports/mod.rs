@@ -72,7 +72,7 @@ pub(super) fn routes() -> Router<Shared> {
 
 /// Where the next page begins: after the last row of the page before. Rows can have the same value, so a sorted list
 /// needs both.
-pub(crate) struct Next {
+pub struct Next {
     after: u64,
     /// What the last row has in the column by which the list is sorted.
     value: Option<String>,
@@ -80,7 +80,7 @@ pub(crate) struct Next {
 
 impl Next {
     /// `after` and `rows` are those of the page before.
-    pub(crate) fn new(after: u64, rows: &[Row], sort: Option<&Sort>) -> Self {
+    pub fn new(after: u64, rows: &[Row], sort: Option<&Sort>) -> Self {
         let value = sort.map(|sort| match rows.last().map(|row| row.get(sort.column)) {
             None | Some(Value::Null) => String::new(),
             Some(Value::String(text)) => text.clone(),
@@ -90,7 +90,7 @@ impl Next {
     }
 
     /// The parameters with which callers get the page.
-    pub(crate) fn query(&self) -> String {
+    pub fn query(&self) -> String {
         let value = self.value.as_ref().map(|value| format!("&after_value={}", encoded(value)));
         format!("after={}{}", self.after, value.unwrap_or_default())
     }
@@ -116,7 +116,7 @@ fn answer(
 }
 
 /// Reads a query: the filters, and which page.
-pub(crate) fn read_query(
+pub fn read_query(
     endpoint: &Endpoint,
     parameters: &[(String, String)],
 ) -> Result<(Filter, Paging), Failure> {
@@ -197,7 +197,7 @@ fn next_page(uri: &Uri, next: &Next) -> String {
 }
 
 /// Percent-encodes everything but unreserved characters (RFC 3986, section 2.3).
-pub(crate) fn encoded(text: &str) -> String {
+pub fn encoded(text: &str) -> String {
     let mut encoded = String::new();
     for byte in text.bytes() {
         if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {

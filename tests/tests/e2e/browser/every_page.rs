@@ -53,7 +53,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     };
     for window in [Window::DESK, Window::PHONE] {
         browser.resize(window);
-        for path in strongroom_api::pages::paths() {
+        for path in strongroom_pages::paths() {
             browser.goto(&house.at(&example(path)));
             browser.await_shown("h1");
             assert_fits(&browser);

@@ -1,23 +1,27 @@
 //! A connection to a signer with the server's TLS key, which can send any order, or a visit to an offline one.
 
+use std::{
+    io::{ErrorKind, Read as _, Write as _},
+    net::TcpStream,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
 use rustls::{
     ClientConfig, ClientConnection, RootCertStore, StreamOwned,
     crypto::ring,
     pki_types::{CertificateDer, PrivatePkcs8KeyDer, pem::PemObject as _},
     version::TLS13,
 };
-use std::io::{ErrorKind, Read as _, Write as _};
-use std::net::TcpStream;
-use std::sync::{Arc, Weak};
-use std::time::Duration;
-use strongroom_api::data_directory::TlsIdentity;
-use strongroom_domain::protocol::{LogEntry, Order, Reply, Work};
-use strongroom_domain::{Head, KeyId, TransferId};
+use strongroom_domain::{
+    Head, KeyId, TransferId,
+    protocol::{LogEntry, Order, Reply, Work},
+};
+use strongroom_server::data_directory::TlsIdentity;
 use strongroom_signer::order::Signer;
 use strongroom_tests::deployment::SignerProcess;
 
-use super::forge::Forge;
-use super::offline::Unlocked;
+use super::{forge::Forge, offline::Unlocked};
 
 /// The first round of signing an attempt, in a session of its own.
 pub(super) fn commit(transfer: TransferId, attempt: u32) -> Order {

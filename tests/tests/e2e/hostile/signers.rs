@@ -2,24 +2,29 @@
 //! that needs a signer's process moves the signer to one: to kill it at work, to run commands on it, to
 //! connect as a stranger, or to give it an HSM, of which a program can use only one.
 
-use std::fs::File;
-use std::path::{Path, PathBuf};
-use std::sync::Arc;
+use std::{
+    fs::File,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use rcgen::{CertifiedKey, generate_simple_self_signed};
-use strongroom_api::data_directory::TlsIdentity;
 use strongroom_domain::{Digest, SignerId, charter};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::Secret;
-use strongroom_signer::identity::{self, Identity};
-use strongroom_signer::journal::Journal;
-use strongroom_signer::log_copy::LogCopy;
-use strongroom_signer::order::{Signer, SignerParts};
-use strongroom_tests::custodian::quick_key;
-use strongroom_tests::deployment::{Programs, SignerProcess};
+use strongroom_server::data_directory::TlsIdentity;
+use strongroom_signer::{
+    identity::{self, Identity},
+    journal::Journal,
+    log_copy::LogCopy,
+    order::{Signer, SignerParts},
+};
+use strongroom_tests::{
+    custodian::quick_key,
+    deployment::{Programs, SignerProcess},
+};
 
-use super::forge::clock;
-use super::link::Link;
+use super::{forge::clock, link::Link};
 
 /// Creates a signer's files, like `strongroom-signer init`.
 pub(super) fn init(data: &Path, name: &str) -> identity::Enrolment {

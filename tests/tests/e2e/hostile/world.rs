@@ -3,26 +3,29 @@
 //! payment, to show that the signers still work.
 
 use std::path::Path;
-use strongroom_api::data_directory::TlsIdentity;
+
 use strongroom_chains::{SignedTx, TransferContext};
-use strongroom_domain::charter::Enrolment;
-use strongroom_domain::key::{CeremonyPlan, Custody as Kept, Protocol};
-use strongroom_domain::protocol::{LogEntry, Reply};
-use strongroom_domain::transfer::AttemptSigned;
-use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, AddressPath, ClientId, Command, FundsModel, KeyId, Network, ProposalId, SignerId,
     Timestamp, TransferId, WalletId,
+    charter::Enrolment,
+    key::{CeremonyPlan, Custody as Kept, Protocol},
+    protocol::{LogEntry, Reply},
+    transfer::AttemptSigned,
+    wallet::{AddressDerived, Tier},
 };
+use strongroom_server::data_directory::TlsIdentity;
 use uuid::Uuid;
 
-use super::catalogue::answers;
-use super::forge::{Forge, strange_address};
-use super::link::Link;
-use super::offline::OfflineMachine;
-use super::proofs::proves;
-use super::signers::{ConnectedSigner, server_identity};
-use super::transactions::{CHANGE, Custody, DEPOSIT};
+use super::{
+    catalogue::answers,
+    forge::{Forge, strange_address},
+    link::Link,
+    offline::OfflineMachine,
+    proofs::proves,
+    signers::{ConnectedSigner, server_identity},
+    transactions::{CHANGE, Custody, DEPOSIT},
+};
 
 /// The index of the signer with the HSM.
 pub(super) const HSM: usize = 3;

@@ -3,28 +3,34 @@
 
 use std::collections::BTreeSet;
 
-use strongroom_api::data_directory::TlsIdentity;
-use strongroom_domain::freeze::{self, FreezeScope};
-use strongroom_domain::key::{Halted, Protocol};
-use strongroom_domain::proposal::Unfreeze;
-use strongroom_domain::protocol::{LogEntry, Order, Reply};
-use strongroom_domain::signer::Quarantined;
-use strongroom_domain::wallet::Tier;
-use strongroom_domain::{Command, FreezeId, Network, ProposalId, Spends, TransferId, WalletId};
+use strongroom_domain::{
+    Command, FreezeId, Network, ProposalId, Spends, TransferId, WalletId,
+    freeze::{self, FreezeScope},
+    key::{Halted, Protocol},
+    proposal::Unfreeze,
+    protocol::{LogEntry, Order, Reply},
+    signer::Quarantined,
+    wallet::Tier,
+};
+use strongroom_server::data_directory::TlsIdentity;
 use strongroom_tests::logged::events;
 use uuid::Uuid;
 
-use super::super::forge::{Forge, clock};
-use super::super::governed::change_policy;
-use super::super::link::{Link, commit};
-use super::super::lives::{earlier, lives};
-use super::super::proofs::{proves, unproven};
-use super::super::signers::ConnectedSigner;
-use super::super::sweeps::{bytes, rotate, rotation, sweep};
-use super::super::transactions::{Custody, FEE};
-use super::super::world::{HSM, World};
-use super::changes::refresh;
-use super::{keep, keep_exchange};
+use super::{
+    super::{
+        forge::{Forge, clock},
+        governed::change_policy,
+        link::{Link, commit},
+        lives::{earlier, lives},
+        proofs::{proves, unproven},
+        signers::ConnectedSigner,
+        sweeps::{bytes, rotate, rotation, sweep},
+        transactions::{Custody, FEE},
+        world::{HSM, World},
+    },
+    changes::refresh,
+    keep, keep_exchange,
+};
 
 /// The minimum number of entries, and so of restarts.
 const LINES: usize = 180;

@@ -1,0 +1,200 @@
+//! Accepts connections. Their number is limited, in total and for each range of IP addresses, and a connection
+//! that sends no complete request in time is closed. Other institutions connect to the compliance server with mutual TLS.
+
+use std::{convert::Infallible, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+
+use axum::{
+    Router,
+    body::Body,
+    extract::{ConnectInfo, Request},
+    response::Response,
+};
+use hyper::{
+    body::Incoming,
+    rt::{Read, Write},
+    server::conn::http1,
+    service::service_fn,
+};
+use hyper_util::rt::{TokioIo, TokioTimer};
+use ipnet::IpNet;
+use rustls::pki_types::CertificateDer;
+use tokio::{
+    net::{TcpListener, TcpStream},
+    signal::unix::{SignalKind, signal},
+    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    time::timeout,
+};
+use tokio_rustls::TlsAcceptor;
+use tower::ServiceExt as _;
+
+use crate::{
+    access::network_of,
+    config::Limits,
+    sign_in::is_proxy,
+    slots::{Holder, Slot, Slots},
+};
+
+/// How long to wait if the system has no file descriptors or memory left.
+const EXHAUSTED_PAUSE: Duration = Duration::from_secs(1);
+
+/// A listening socket, and what it serves.
+pub struct Serving {
+    pub listener: TcpListener,
+    /// The routes change once the server has read its log.
+    pub router: watch::Receiver<Router>,
+    /// Trusted proxies. They can use all connections, because they have many callers.
+    pub proxies: Vec<IpNet>,
+    pub limits: Limits,
+    /// `None`: a proxy has TLS.
+    pub tls: Option<TlsAcceptor>,
+}
+
+/// The certificate that the caller has the key of. Only with mutual TLS.
+#[derive(Clone, Debug)]
+pub struct Certificate(pub CertificateDer<'static>);
+
+impl Serving {
+    /// Serves HTTP/1.1 until `stop` is true and all open requests are answered. WebSockets don't count as
+    /// connections, because subscriptions have a limit of their own.
+    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+        let Self { listener, router, proxies, limits, tls } = self;
+        let header_timeout = Duration::from_secs(limits.header_seconds);
+        let count = limits.connections.get();
+        let size = usize::try_from(count).unwrap_or(Semaphore::MAX_PERMITS);
+        let all_slots = Arc::new(Semaphore::new(size));
+        let range_slots = Slots::new(size, "too many connections are open");
+        let mut http = http1::Builder::new();
+        http.timer(TokioTimer::new()).header_read_timeout(header_timeout);
+        loop {
+            // If there are too many connections, further ones wait in the system's queue.
+            let accepted = async {
+                let slot = Arc::clone(&all_slots).acquire_owned().await.ok()?;
+                accept(&listener).await.map(|(stream, peer)| (slot, stream, peer))
+            };
+            let stop_requested = async { stop.wait_for(|stop| *stop).await.is_ok() };
+            let accepted = tokio::select! {
+                _ = stop_requested => break,
+                accepted = accepted => accepted,
+            };
+            let Some((slot, stream, peer)) = accepted else { continue };
+            let range_slot = if is_proxy(&proxies, peer.ip()) {
+                None
+            } else {
+                // Whoever has their share is refused, because in the system's queue they would delay others.
+                let holder = Holder::Stranger(network_of(peer.ip()));
+                let Ok(range_slot) = range_slots.take_with_priority(holder) else {
+                    tracing::debug!(%peer, "refused, because this network has too many connections");
+                    continue;
+                };
+                Some(range_slot)
+            };
+            let http = http.clone();
+            let caller = Caller { peer, certificate: None };
+            let router = router.clone();
+            let stop = stop.clone();
+            let slots = (range_slot, slot);
+            match tls.clone() {
+                None => {
+                    let stream = TokioIo::new(stream);
+                    tokio::spawn(connection(http, stream, caller, router, slots, stop));
+                }
+                Some(tls) => {
+                    tokio::spawn(async move {
+                        // Otherwise a stranger could keep a slot without ever finishing the handshake.
+                        let Ok(Ok(stream)) = timeout(header_timeout, tls.accept(stream)).await
+                        else {
+                            return;
+                        };
+                        let (_, tls_session) = stream.get_ref();
+                        let certificates = tls_session.peer_certificates();
+                        let certificate =
+                            certificates.and_then(|certificates| certificates.first()).cloned();
+                        let caller = Caller { certificate: certificate.map(Certificate), ..caller };
+                        let stream = TokioIo::new(stream);
+                        connection(http, stream, caller, router, slots, stop).await;
+                    });
+                }
+            }
+        }
+        drop(listener);
+        // All slots are free when all connections have ended, so this waits for the open requests.
+        let _ = all_slots.acquire_many(count).await;
+    }
+}
+
+async fn accept(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
+    match listener.accept().await {
+        Ok(accepted) => Some(accepted),
+        Err(error) => {
+            let gone = [
+                io::ErrorKind::ConnectionRefused,
+                io::ErrorKind::ConnectionAborted,
+                io::ErrorKind::ConnectionReset,
+            ];
+            if !gone.contains(&error.kind()) {
+                tracing::error!(%error, "connections can't be accepted");
+                tokio::time::sleep(EXHAUSTED_PAUSE).await;
+            }
+            None
+        }
+    }
+}
+
+/// Who connected.
+#[derive(Clone)]
+struct Caller {
+    peer: SocketAddr,
+    certificate: Option<Certificate>,
+}
+
+async fn connection(
+    http: http1::Builder,
+    stream: impl Read + Write + Unpin + Send + 'static,
+    caller: Caller,
+    router: watch::Receiver<Router>,
+    slots: (Option<Slot>, OwnedSemaphorePermit),
+    mut stop: watch::Receiver<bool>,
+) {
+    let peer = caller.peer;
+    let service = service_fn(move |request| answer(router.clone(), caller.clone(), request));
+    let served = http.serve_connection(stream, service).with_upgrades();
+    let mut served = pin!(served);
+    let stop_requested = async { stop.wait_for(|stop| *stop).await.is_ok() };
+    let ended = tokio::select! {
+        ended = served.as_mut() => ended,
+        _ = stop_requested => {
+            served.as_mut().graceful_shutdown();
+            served.await
+        }
+    };
+    if let Err(error) = ended {
+        tracing::debug!(%peer, %error, "a connection failed");
+    }
+    drop(slots);
+}
+
+async fn answer(
+    router: watch::Receiver<Router>,
+    Caller { peer, certificate }: Caller,
+    request: hyper::Request<Incoming>,
+) -> Result<Response, Infallible> {
+    let mut request: Request = request.map(Body::new);
+    request.extensions_mut().insert(ConnectInfo(peer));
+    if let Some(certificate) = certificate {
+        request.extensions_mut().insert(certificate);
+    }
+    let router = router.borrow().clone();
+    router.oneshot(request).await
+}
+
+/// Ends with SIGTERM or SIGINT.
+pub fn stop_signal() -> io::Result<impl Future<Output = ()> + Send> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}

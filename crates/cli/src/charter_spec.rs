@@ -1,0 +1,351 @@
+//! Reads the charter that founders write (TOML), and turns it into the text that they sign. Names of
+//! people stay in this file: the log contains only random ids.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use rand::{RngCore as _, rngs::OsRng};
+use serde::Deserialize;
+use strongroom_client::approval_key::{ApprovalKey, ApprovalKeyError};
+use strongroom_domain::{
+    Bytes, Digest, LogId, PersonId, Refusal, SignerId,
+    approval_key::ApprovalKey as EnrolledKey,
+    charter::{CharterText, Enrolment, Governance, Link, OutsideWitness, Person, Role, Witnessing},
+    policy::{Label, Policy},
+};
+
+use crate::policy_file::{self, PolicyFileError};
+
+/// `charter.toml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CharterSpec {
+    name: Label,
+    log: Option<LogId>,
+    people: Vec<PersonSpec>,
+    /// Files that `strongroom-signer init` created, relative to this file.
+    #[serde(default)]
+    signers: Vec<PathBuf>,
+    #[serde(default)]
+    witnessing: WitnessingSpec,
+    governance: Governance,
+    policy: PolicySource,
+}
+
+/// Signers rely on cosignatures that are at most so many seconds old, unless the specification has
+/// another number.
+const DEFAULT_MAX_AGE_S: u64 = 600;
+
+/// The path of a policy file, relative to this file, or the policy itself.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum PolicySource {
+    File(PathBuf),
+    Inline(toml::Table),
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WitnessingSpec {
+    /// Default: [`DEFAULT_MAX_AGE_S`].
+    max_age_s: Option<u64>,
+    #[serde(default)]
+    outside: Vec<OutsideWitness>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PersonSpec {
+    /// For the founders. The log contains only the id.
+    name: String,
+    id: Option<PersonId>,
+    roles: BTreeSet<Role>,
+    #[serde(default)]
+    groups: BTreeSet<Label>,
+    #[serde(default)]
+    approval_keys: Vec<KeySpec>,
+    /// Directories that `strongroom key new` created, relative to this file.
+    #[serde(default)]
+    approval_key_files: Vec<PathBuf>,
+    /// The hash that `strongroom invite` printed.
+    invitation: Option<Digest>,
+    /// True for a program that approves transfers.
+    #[serde(default)]
+    program: bool,
+}
+
+impl PersonSpec {
+    /// Reads the person's key files, too. Their paths begin at `base`.
+    fn read(self, base: &Path) -> Result<Person, SpecError> {
+        let mut approval_keys: Vec<EnrolledKey> =
+            self.approval_keys.into_iter().map(Into::into).collect();
+        for directory in &self.approval_key_files {
+            let key = ApprovalKey::public(&base.join(directory))?.public_key;
+            approval_keys.push(EnrolledKey::Ed25519 { key });
+        }
+        Ok(Person {
+            id: self.id.unwrap_or_else(random_person),
+            roles: self.roles,
+            groups: self.groups,
+            approval_keys,
+            invitation: self.invitation,
+            program: self.program,
+        })
+    }
+}
+
+/// An Ed25519 key in hex, or a key of any kind as the log writes it.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum KeySpec {
+    Ed25519(Bytes),
+    Any(EnrolledKey),
+}
+
+impl From<KeySpec> for EnrolledKey {
+    fn from(spec: KeySpec) -> Self {
+        match spec {
+            KeySpec::Ed25519(key) => Self::Ed25519 { key },
+            KeySpec::Any(key) => key,
+        }
+    }
+}
+
+/// The file that `strongroom-signer init` created. An offline signer has no certificate and no
+/// witness key.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct EnrolmentFile {
+    signer: SignerId,
+    name: String,
+    identity_key: Bytes,
+    sealing_key: Bytes,
+    /// Not used, because the charter has only its hash. Without this field, the file would be refused.
+    #[serde(default, rename = "tls_certificate")]
+    _tls_certificate: Option<String>,
+    tls_certificate_sha256: Option<Digest>,
+    witness_key: Option<Bytes>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum SpecError {
+    #[error("the charter's specification can't be read: {0}")]
+    Toml(#[from] toml::de::Error),
+    #[error("two people are called `{0}`: give them different names")]
+    DuplicateName(String),
+    #[error("can't read the signer's enrolment {}: {reason}", path.display())]
+    Enrolment { path: PathBuf, reason: String },
+    #[error(transparent)]
+    Key(#[from] ApprovalKeyError),
+    #[error(transparent)]
+    Policy(#[from] PolicyFileError),
+    #[error("can't read the policy {}: {reason}", path.display())]
+    PolicyText { path: PathBuf, reason: String },
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+/// The log's public keys.
+pub struct LogKeys {
+    pub ed25519: Bytes,
+    pub ml_dsa_44: Bytes,
+}
+
+/// The text that founders sign, and the ids in it.
+pub struct CharterDraft {
+    pub charter: CharterText,
+    /// Each person's id, by the name in the specification.
+    pub people: BTreeMap<String, PersonId>,
+    /// Each signer's id, by the name in its enrolment.
+    pub signers: BTreeMap<String, SignerId>,
+}
+
+impl CharterSpec {
+    pub fn parse(text: &str) -> Result<Self, SpecError> {
+        Ok(toml::from_str(text)?)
+    }
+
+    /// Gives ids to people who have none, and reads all files that the specification names. Relative
+    /// paths begin at `base`.
+    pub fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft, SpecError> {
+        let mut person_ids = BTreeMap::new();
+        let mut people = Vec::new();
+        for spec in self.people {
+            let name = spec.name.clone();
+            let person = spec.read(base)?;
+            if person_ids.insert(name.clone(), person.id).is_some() {
+                return Err(SpecError::DuplicateName(name));
+            }
+            people.push(person);
+        }
+        let (signers, signer_ids) = read_enrolments(&self.signers, base)?;
+        let log = self.log.unwrap_or_else(|| LogId(uuid::Uuid::now_v7()));
+        let WitnessingSpec { max_age_s, outside } = self.witnessing;
+        let witnessing = Witnessing { max_age_s: max_age_s.unwrap_or(DEFAULT_MAX_AGE_S), outside };
+        let charter = CharterText {
+            log,
+            name: self.name,
+            log_key: log_keys.ed25519,
+            log_key_ml_dsa_44: log_keys.ml_dsa_44,
+            people,
+            signers,
+            witnessing,
+            governance: self.governance,
+            policy: self.policy.read(base)?,
+        };
+        charter.check()?;
+        Ok(CharterDraft { charter, people: person_ids, signers: signer_ids })
+    }
+}
+
+/// Returns the signers' enrolments, and their ids by name.
+fn read_enrolments(
+    paths: &[PathBuf],
+    base: &Path,
+) -> Result<(Vec<Enrolment>, BTreeMap<String, SignerId>), SpecError> {
+    let mut ids = BTreeMap::new();
+    let mut signers = Vec::new();
+    for path in paths {
+        let file = read_enrolment_file(&base.join(path))?;
+        let refuse = |reason: String| SpecError::Enrolment { path: path.clone(), reason };
+        let label = Label::try_from(file.name.clone());
+        let label = label.map_err(|error| refuse(error.to_string()))?;
+        let link = Link::new(file.tls_certificate_sha256, file.witness_key);
+        ids.insert(file.name, file.signer);
+        signers.push(Enrolment {
+            id: file.signer,
+            identity_key: file.identity_key,
+            sealing_key: file.sealing_key,
+            link: link.map_err(|error| refuse(error.to_string()))?,
+            label: Some(label),
+        });
+    }
+    Ok((signers, ids))
+}
+
+impl PolicySource {
+    fn read(self, base: &Path) -> Result<Policy, SpecError> {
+        let text = match self {
+            Self::Inline(table) => toml::to_string(&table).map_err(PolicyFileError::Write)?,
+            Self::File(path) => {
+                let path = base.join(path);
+                std::fs::read_to_string(&path).map_err(|error| {
+                    let reason = error.to_string();
+                    SpecError::PolicyText { path: path.clone(), reason }
+                })?
+            }
+        };
+        // The file has no version. The first policy of a log is version 1.
+        Ok(policy_file::read(&text, 1)?)
+    }
+}
+
+/// Random (UUIDv4), so that the id says nothing about the person.
+fn random_person() -> PersonId {
+    let mut bytes = [0; 16];
+    OsRng.fill_bytes(&mut bytes);
+    PersonId(uuid::Builder::from_random_bytes(bytes).into_uuid())
+}
+
+fn read_enrolment_file(path: &Path) -> Result<EnrolmentFile, SpecError> {
+    let refuse = |reason: String| SpecError::Enrolment { path: path.to_owned(), reason };
+    let bytes = std::fs::read(path).map_err(|error| refuse(error.to_string()))?;
+    serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use std::path::Path;
+
+    use ed25519_dalek::SigningKey;
+    use strongroom_domain::{Rule, charter::ML_DSA_44_KEY_BYTES};
+
+    use super::*;
+
+    fn public_key_hex(seed: u8) -> String {
+        hex::encode(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes())
+    }
+
+    fn log_keys() -> LogKeys {
+        LogKeys {
+            ed25519: public_key_hex(99).parse().unwrap(),
+            ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]),
+        }
+    }
+
+    const P256_KEY: &str = "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296";
+
+    /// Three approvers, one of them with a P-256 key, and an administrator who is invited.
+    fn people(groups: &str) -> String {
+        let mut text = String::new();
+        for (seed, name) in (1..).zip(["ada", "bob"]) {
+            let _ = write!(
+                text,
+                "[[people]]\nname = \"{name}\"\nroles = [\"approver\"]\n{groups}\n\
+             approval_keys = [\"{}\"]\n",
+                public_key_hex(seed)
+            );
+        }
+        let _ = write!(
+            text,
+            "[[people]]\nname = \"cyd\"\nroles = [\"approver\"]\n{groups}\n\
+         approval_keys = [{{ p256 = {{ key = \"{P256_KEY}\" }} }}]\n"
+        );
+        text + &format!(
+            "[[people]]\nname = \"root\"\nroles = [\"administrator\"]\ninvitation = \"{}\"\n",
+            "07".repeat(32)
+        )
+    }
+
+    fn specification(governance: &str) -> String {
+        format!(
+            "name = \"bank\"\n{}[governance]\npolicy_delay_s = 3600\n{governance}\
+         [witnessing]\nmax_age_s = 60\n\
+         outside = [{{ name = \"w.example\", algorithm = \"ed25519\", key = \"{}\" }}]\n\
+         [policy]\nschema = 1\nproposals-stay-open = \"24h\"\n\
+         [[policy.rule]]\nid = \"paying\"\npermit = true\n\
+         [[policy.rule]]\nid = \"two\"\napprovals = [\"2 of treasury\"]\n",
+            people("groups = [\"treasury\"]"),
+            public_key_hex(50)
+        )
+    }
+
+    const GOVERNANCE: &str = "policy = [{ approvals = 2, group = \"treasury\" }]\n\
+                     people = [{ approvals = 2, group = \"treasury\" }]\n\
+                     keys = [{ approvals = 2, group = \"treasury\" }]\n\
+                     release = [{ approvals = 2, group = \"treasury\" }]\n";
+
+    fn draft(text: &str) -> Result<CharterDraft, SpecError> {
+        CharterSpec::parse(text)?.draft(Path::new("/nowhere"), log_keys())
+    }
+
+    #[test]
+    fn a_specification_becomes_a_charter() {
+        let drafted = draft(&specification(GOVERNANCE)).unwrap();
+        let charter = &drafted.charter;
+        assert_eq!(charter.governance.policy_delay_s, 3_600);
+        assert_eq!(charter.policy.rules.len(), 2);
+        assert_eq!((charter.witnessing.max_age_s, charter.witnessing.outside.len()), (60, 1));
+        let approves_with = |name: &str, key: &str| {
+            let person = charter.people.iter().find(|person| person.id == drafted.people[name]);
+            person.unwrap().approval_key(&key.parse().unwrap()).is_some()
+        };
+        assert!(approves_with("cyd", P256_KEY) && !approves_with("ada", P256_KEY));
+        assert!(approves_with("ada", &public_key_hex(1)));
+    }
+
+    #[test]
+    fn quorums_that_nobody_could_reach_are_refused() {
+        let strangers = GOVERNANCE.replace("treasury", "nobody");
+        let Err(SpecError::Refused(refusal)) = draft(&specification(&strangers)) else {
+            panic!("drafted")
+        };
+        assert_eq!(refusal.rule, Rule::QuorumUnmeetable);
+        let weak = GOVERNANCE.replacen("approvals = 2", "approvals = 1", 1);
+        assert!(matches!(draft(&specification(&weak)), Err(SpecError::Refused(_))));
+    }
+}

@@ -1,0 +1,25 @@
+//! The program `strongroom`. It only sets the exit code.
+
+use std::{
+    io::{Write as _, stderr, stdout},
+    process::ExitCode,
+};
+
+use clap::Parser as _;
+use strongroom_cli::Arguments;
+use strongroom_client::Say;
+use strongroom_secrets::{Memory, harden};
+
+fn main() -> ExitCode {
+    // Locks only secrets in memory. The caches are large, and not secret.
+    harden(Memory::Secrets);
+    let mut out = stdout();
+    match Arguments::parse().run(&mut Say::to(&mut out)) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // If standard error is closed, too, nothing can be reported.
+            let _ = writeln!(stderr(), "strongroom: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}

@@ -1,0 +1,143 @@
+//! Tests of policy files and their examples.
+
+use std::collections::BTreeSet;
+
+use strongroom_domain::policy::{
+    Day, Demand, Hours, Kind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
+};
+
+use super::{Examples, PolicyFileError, read, write};
+
+/// A policy with rules of 14 kinds. [`PAGE`] has the others, too.
+const FULL: &str = include_str!("tests/full.toml");
+
+/// Transfers, and how [`FULL`] must decide about them.
+const EXAMPLES: &str = include_str!("tests/full.examples.toml");
+
+/// Its table has an example of every kind of rule.
+const PAGE: &str = include_str!("../../../../docs/operate/policy-rules.md");
+
+#[test]
+fn every_kind_of_rule_is_written_and_read_back() {
+    let mut policy = read(FULL, 1).unwrap();
+    let id = Label::try_from("example".to_owned()).unwrap();
+    let mut kinds = BTreeSet::new();
+    for row in PAGE.lines().filter(|line| line.starts_with("| `")) {
+        let example = row.trim_end_matches(" |").rsplit(" | ").next().unwrap();
+        let demand: Demand = serde_json::from_str(example.trim_matches('`')).unwrap();
+        kinds.insert(demand.kind());
+        policy.rules = vec![PolicyRule { id: id.clone(), scope: Scope::default(), demand }];
+        let text = write(&policy).unwrap();
+        assert_eq!(read(&text, 1).unwrap(), policy, "{text}");
+    }
+    assert!(kinds.iter().eq(Kind::ALL), "{kinds:?}");
+}
+
+#[test]
+fn an_officer_writes_rules_of_many_kinds() {
+    let policy = read(FULL, 7).unwrap();
+    assert_eq!(policy.version, 7);
+    let kinds: BTreeSet<_> = policy.rules.iter().map(|rule| rule.demand.kind()).collect();
+    assert_eq!(kinds.len(), 14, "{kinds:?}");
+    let has =
+        |wanted: &dyn Fn(&Demand) -> bool| policy.rules.iter().any(|rule| wanted(&rule.demand));
+    assert!(has(&|demand| matches!(
+        demand,
+        Demand::Velocity(Velocity {
+            window_s: 3_600,
+            most: VelocityLimit::Count { transfers: 20 },
+            ..
+        })
+    )));
+    assert!(has(&|demand| matches!(
+        demand,
+        Demand::Hours(Hours { days, from_minute: 480, to_minute: 1_200 })
+            if !days.contains(&Day::Sunday)
+    )));
+}
+
+#[test]
+fn a_policy_that_is_written_is_read_back_the_same() {
+    let policy = read(FULL, 3).unwrap();
+    let text = write(&policy).unwrap();
+    assert_eq!(read(&text, 3).unwrap(), policy, "{text}");
+}
+
+#[test]
+fn a_policy_in_euros_has_no_values_in_dollars() {
+    let mixed = FULL.replace("reference = \"usd\"", "reference = \"eur\"");
+    let error = read(&mixed, 1).unwrap_err().to_string();
+    assert!(error.contains("`50000.00 usd` is not in eur"), "{error}");
+    let in_euros = mixed.replace("50000.00 usd", "50000.00 eur");
+    let text = write(&read(&in_euros, 1).unwrap()).unwrap();
+    assert!(text.contains("over = \"50000.00 eur\""), "{text}");
+}
+
+#[test]
+fn the_allowlist_can_have_everybody_on_lightning() {
+    let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
+                  [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
+                  [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
+                  velocity = { window = \"24h\", per = \"wallet\", most = \"0.5 bitcoin/btc\" }\n";
+    let read_back = write(&read(policy, 1).unwrap()).unwrap();
+    assert!(read_back.contains("address = \"any\""), "{read_back}");
+    assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_err());
+}
+
+#[test]
+fn errors_say_what_is_wrong_and_what_would_be_right() {
+    let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
+    for (rule, hint) in [
+        ("permit = true", "no `id`"),
+        ("id = \"a\"", "exactly one demand"),
+        ("id = \"a\"\npermit = true\nforbid = true", "exactly one demand"),
+        ("id = \"a\"\npermit = false", "says nothing"),
+        ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
+        ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),
+        ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
+        ("id = \"a\"\nfee-cap = { most = \"10.00 usd\" }", "not an amount of an asset"),
+        (
+            "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", most = \"0.000000001 litecoin/ltc\" }",
+            "at most 8 decimal places",
+        ),
+        (
+            "id = \"a\"\ntiers = { steps = [{ up-to = \"1\", require = [] }] }",
+            "write either `asset",
+        ),
+    ] {
+        let error = read(&format!("{head}[[rule]]\n{rule}\n"), 1).unwrap_err().to_string();
+        assert!(error.contains(hint), "{rule}: {error}");
+    }
+    let other = FULL.replace("schema = 1", "schema = 9");
+    assert!(matches!(read(&other, 1), Err(PolicyFileError::Schema(9))));
+    let address = FULL.replace("rltc1q", "rltc1z");
+    assert!(matches!(read(&address, 1), Err(PolicyFileError::Destination { .. })));
+    let contract = FULL.replace("F642f64180aa3", "F642f64180aA3");
+    assert!(matches!(read(&contract, 1), Err(PolicyFileError::Token { .. })), "a typing error");
+}
+
+#[test]
+fn examples_show_whether_a_policy_decides_as_expected() {
+    let policy = read(FULL, 1).unwrap();
+    let ran = Examples::read(EXAMPLES).unwrap().run(&policy).unwrap();
+    for example in &ran {
+        assert!(
+            example.differs.is_empty(),
+            "{}: {:?}\n{:#?}",
+            example.name,
+            example.differs,
+            example.verdicts
+        );
+    }
+    assert!(ran.len() > 8);
+}
+
+#[test]
+fn a_failed_example_says_how_the_decision_differs() {
+    let policy = read(FULL, 1).unwrap();
+    let wrong = EXAMPLES.replace("needs = [\"2 of treasury\"]", "needs = [\"3 of treasury\"]");
+    let ran = Examples::read(&wrong).unwrap().run(&policy).unwrap();
+    assert!(ran.iter().any(|example| {
+        example.differs.iter().any(|difference| difference.contains("3 of treasury"))
+    }));
+}

@@ -1,0 +1,120 @@
+//! `strongroom report`: evidence for auditors, from the log alone. `strongroom-replay report` makes the same again.
+//!
+//! A report has a result for each *control*: a rule that must always hold, with queries that find what it applies to,
+//! and what broke it.
+
+use std::fmt::Display;
+use std::path::PathBuf;
+
+use anyhow::{Result, anyhow, ensure};
+use clap::{Args, Subcommand};
+use serde_json::json;
+use strongroom_api::clock;
+use strongroom_client::{KeyArguments, Say};
+use strongroom_domain::{Timestamp, statement};
+use strongroom_projections::evidence::{
+    Control, Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+};
+use strongroom_secrets::{Existing, write_durably};
+
+use crate::{LogArguments, log::walk};
+
+#[derive(Subcommand)]
+#[expect(clippy::large_enum_variant, reason = "there is one for each start of the program")]
+pub enum ReportCommand {
+    /// Check all controls, and say what is wrong with each.
+    Lint {
+        /// The folder with the controls.
+        #[arg(long, default_value = "docs/audit/controls")]
+        controls: PathBuf,
+    },
+    /// Write a report: JSON, a page to print, and your signature.
+    Export(ReportExport),
+}
+
+#[derive(Args)]
+pub struct ReportExport {
+    /// The first day, such as 2026-01-01. Days are in UTC.
+    #[arg(long, value_name = "DATE", value_parser = parse_moment)]
+    pub from: Timestamp,
+    /// The day after the last one.
+    #[arg(long, value_name = "DATE", value_parser = parse_moment)]
+    pub to: Timestamp,
+    /// Only controls of this standard: soc2, iso27001, fips140, gdpr or aml.
+    #[arg(long)]
+    pub standard: Option<Standard>,
+    /// The folder with the controls.
+    #[arg(long, default_value = "docs/audit/controls")]
+    pub controls: PathBuf,
+    /// A text that chooses the samples. Default: the log's root at the end of the period.
+    #[arg(long)]
+    pub seed: Option<String>,
+    /// The folder to create for the report.
+    #[arg(long)]
+    pub out: PathBuf,
+    /// The server's data directory.
+    #[arg(long)]
+    pub data: PathBuf,
+    #[command(flatten)]
+    pub log: LogArguments,
+    /// Your approval key. Its signature says who had the report made.
+    #[command(flatten)]
+    pub key: KeyArguments,
+}
+
+impl ReportCommand {
+    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Lint { controls } => {
+                let (controls, errors) = read_controls(controls);
+                for error in &errors {
+                    say.text(&format!("{error}\n"))?;
+                }
+                say.text(&format!("{} controls are well formed\n", controls.len()))?;
+                ensure!(errors.is_empty(), "{} controls are wrong", errors.len());
+                Ok(())
+            }
+            Self::Export(export) => export.run(say),
+        }
+    }
+}
+
+impl ReportExport {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        if self.from >= self.to || self.to > clock::now() {
+            return Err(not_written("the period must have begun before it ended, and be over"));
+        }
+        let controls = self.controls()?;
+        let key = self.key.open()?;
+        let period = Period { from: self.from, to: self.to };
+        let mut evidence = Evidence::new(period).map_err(not_written)?;
+        // Reading the log can't be stopped halfway, so the first error is kept until the end.
+        let mut pushed = Ok(());
+        let audited = walk(&self.data, &self.log, |_, recorded, actor| {
+            if pushed.is_ok() {
+                pushed = evidence.push(recorded, actor);
+            }
+        })?;
+        pushed.map_err(not_written)?;
+        let report = evidence.report(controls, self.standard, self.seed.clone());
+        let report = report.map_err(not_written)?;
+        let digest = report.write(&self.out).map_err(not_written)?;
+        let text = statement::evidence(audited.state().charter.in_force()?.log, digest);
+        let signature = ReportSignature { key: key.public(), signature: key.sign(&text)? };
+        let line = serde_json::to_vec(&signature)?;
+        write_durably(&self.out.join("report.signature"), &line, Existing::Keep)?;
+        say.json(&json!({ "folder": self.out, "sha256": digest }))
+    }
+
+    fn controls(&self) -> Result<Vec<Control>> {
+        let (controls, errors) = read_controls(&self.controls);
+        match errors.first() {
+            None => Ok(controls),
+            Some(error) => Err(not_written(error)),
+        }
+    }
+}
+
+fn not_written(reason: impl Display) -> anyhow::Error {
+    anyhow!("the report wasn't written: {reason}")
+}

@@ -1,0 +1,154 @@
+//! `strongroom token`: API tokens, with which programs send requests in the name of a person or machine of the charter.
+//! A token is written to a file that only its owner can read.
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use ipnet::IpNet;
+use serde_json::json;
+use strongroom_api::{
+    access::{Bounds, Grant, Tokens, network, role_of},
+    clock,
+};
+use strongroom_client::{Say, wait_for};
+use strongroom_domain::{
+    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule,
+    charter::{Charter, Role},
+};
+use strongroom_ledger::{EntryRef, leaf_hash};
+use strongroom_secrets::{Existing, write_durably};
+use strongroom_server::data_directory::DataDirectory;
+use strongroom_store::RawRow;
+
+use crate::StateArguments;
+
+/// How many entries of the log are read at once.
+const PAGE_ROWS: usize = 1_000;
+
+#[derive(Subcommand)]
+pub enum TokenCommand {
+    /// Create a token for a person or machine of the charter.
+    Issue(TokenIssue),
+    /// Revoke a token. All servers of the log refuse it at once.
+    Revoke {
+        #[command(flatten)]
+        place: StateArguments,
+        /// The token's id: the part between the underscores.
+        token: String,
+    },
+    /// List all tokens, without their secrets.
+    List(StateArguments),
+}
+
+#[derive(Args)]
+pub struct TokenIssue {
+    #[command(flatten)]
+    pub place: StateArguments,
+    /// The person's id in the charter.
+    #[arg(long)]
+    pub person: PersonId,
+    /// The roles for which the token can be used. The person must have them.
+    #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role)]
+    pub roles: Vec<Role>,
+    /// Limit the token to the data of these clients. Default: all clients.
+    #[arg(long = "client", num_args = 1..)]
+    pub clients: Vec<ClientId>,
+    /// The networks from which the token can be used, such as 10.1.0.0/16. Default: all networks.
+    #[arg(long = "network", num_args = 1.., value_parser = network)]
+    pub networks: Vec<IpNet>,
+    /// Where to write the token: a new file, with mode 0600.
+    #[arg(long)]
+    pub out: PathBuf,
+}
+
+fn parse_role(text: &str) -> Result<Role, String> {
+    role_of(text).ok_or_else(|| {
+        "expected a role of the charter, such as initiator, approver or auditor".to_owned()
+    })
+}
+
+impl TokenCommand {
+    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        wait_for(async {
+            match self {
+                Self::Issue(issue) => issue.run(say).await,
+                Self::Revoke { place, token } => {
+                    Tokens(place.open().await?).revoke(token, clock::now()).await?;
+                    say.json(&json!({ "revoked": token }))
+                }
+                Self::List(place) => say.json(&Tokens(place.open().await?).list().await?),
+            }
+        })
+    }
+}
+
+impl TokenIssue {
+    async fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
+        self.check_roles(&roles).await?;
+        let tokens = Tokens(self.place.open().await?);
+        let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
+        let clients = (!clients.is_empty()).then_some(clients);
+        let bounds = Bounds { clients, networks: self.networks.clone() };
+        let grant = Grant { person: self.person, roles: roles.clone(), bounds };
+        // After a crash before the file is written, the token is valid, but nobody has it. The list of tokens shows it.
+        let (text, id) = tokens.issue(grant, clock::now()).await?;
+        let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
+        if let Err(error) = write_durably(&self.out, line.as_bytes(), Existing::Keep) {
+            // Nobody has the token, so it must not stay valid.
+            tokens.revoke(id.as_str(), clock::now()).await?;
+            return Err(error.into());
+        }
+        say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles }))
+    }
+
+    /// The server checks the roles at each request. Checking them here tells the operator early.
+    async fn check_roles(&self, roles: &BTreeSet<Role>) -> Result<()> {
+        let person = self.person;
+        let charter = self.charter().await?;
+        let charter_in_force = charter.in_force()?;
+        let machine = charter_in_force.machines.get(&person).map(|machine| &machine.roles);
+        let charter_roles =
+            charter_in_force.people.get(&person).map(|person| &person.roles).or(machine);
+        if charter_roles.is_some_and(|charter_roles| roles.is_subset(charter_roles)) {
+            return Ok(());
+        }
+        let names = |roles: &BTreeSet<Role>| {
+            roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(", ")
+        };
+        let reason = match charter_roles {
+            Some(charter_roles) => format!(
+                "the charter gives {person} the roles {}, so a token can't have the roles {}",
+                names(charter_roles),
+                names(roles)
+            ),
+            None => format!("the charter has no person or machine {person}"),
+        };
+        Err(Refusal::new(Rule::RoleMissing, reason).into())
+    }
+
+    async fn charter(&self) -> Result<Charter> {
+        let mut log = self.place.log.audit(&DataDirectory::open(&self.place.data)?).await?;
+        let mut charter = Charter::default();
+        let mut position = 0;
+        loop {
+            let rows = log.raw_after(position, PAGE_ROWS).await?;
+            let Some(last) = rows.last() else { return Ok(charter) };
+            position = last.stored_position;
+            for entry in rows.iter().filter_map(read_entry) {
+                for (_, event) in &entry.events {
+                    let Event::Charter(event) = event else { continue };
+                    let evolved = charter.evolve(event, entry.time);
+                    evolved.map_err(|error| Refusal::new(Rule::CharterState, error.to_string()))?;
+                }
+            }
+        }
+    }
+}
+
+/// Returns `None` if another build wrote the entry. It is skipped, because the server checks the roles anyway.
+fn read_entry(row: &RawRow) -> Option<Recorded> {
+    let entry = EntryRef::parse(&row.entry).ok()?;
+    Recorded::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
+}

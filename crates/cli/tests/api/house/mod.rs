@@ -1,0 +1,146 @@
+//! An institution with a charter, people, tokens, a funded account and three active keys. The
+//! command line founds it once for all tests, and each test gets a copy. Its signers never run, so
+//! the tests have their keys.
+
+mod browser;
+mod founding;
+mod ledger;
+mod people;
+mod server;
+mod witnesses;
+
+pub(crate) use browser::{Browser, Reply};
+pub(crate) use founding::{PEOPLE, Template, person, say, write_private};
+pub(crate) use people::TestClock;
+pub(crate) use server::{Running, payment};
+pub(crate) use witnesses::Witnesses;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::{Arc, OnceLock},
+};
+
+use anyhow::Result;
+use ed25519_dalek::SigningKey;
+use serde_json::Value;
+use strongroom_api::config::Config;
+use strongroom_server::Server;
+use tempfile::TempDir;
+
+/// A copy of the founded institution, for one test.
+pub(crate) struct House {
+    folder: TempDir,
+    template: &'static Template,
+}
+
+/// Tests don't change it, but work on copies.
+pub(crate) fn template() -> &'static Template {
+    static TEMPLATE: OnceLock<Template> = OnceLock::new();
+    TEMPLATE.get_or_init(|| {
+        // Its bus needs a runtime of its own, and tests have one already.
+        std::thread::spawn(Template::found).join().unwrap()
+    })
+}
+
+impl House {
+    pub(crate) fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        let template = template();
+        copy(template.folder.path(), folder.path());
+        Self { folder, template }
+    }
+
+    /// A second server's copy of everything.
+    pub(crate) fn twin(&self) -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        copy(self.folder.path(), folder.path());
+        Self { folder, template: self.template }
+    }
+
+    pub(crate) fn path(&self, name: &str) -> PathBuf {
+        self.folder.path().join(name)
+    }
+
+    pub(crate) fn token(&self, name: &str) -> String {
+        std::fs::read_to_string(self.path(&format!("{name}.token"))).unwrap().trim().to_owned()
+    }
+
+    /// Runs a command of `strongroom token`.
+    pub(crate) fn say_token(&self, command: &str, arguments: &[&str]) -> Result<Value> {
+        let path = |name: &str| self.path(name).to_str().unwrap().to_owned();
+        let place = ["--data", &path("data"), "--passphrase-file", &path("passphrase")];
+        say(&[&["token", command][..], &place, arguments].concat())
+    }
+
+    /// Starts a server with the default limits.
+    pub(crate) async fn serve(&self) -> Running {
+        self.serve_with("").await
+    }
+
+    /// Starts a server; `more` is added to its configuration.
+    pub(crate) async fn serve_with(&self, more: &str) -> Running {
+        Running::start(&self.configured(more)).await
+    }
+
+    /// Starts a server that uses `clock` for sessions, codes and signed requests. This machine is
+    /// its trusted proxy, so that tests can claim any address.
+    pub(crate) async fn serve_at(&self, clock: &TestClock) -> Running {
+        self.serve_with_at("", clock).await
+    }
+
+    /// Like [`Self::serve_at`]; `more` is added to the configuration.
+    pub(crate) async fn serve_with_at(&self, more: &str, clock: &TestClock) -> Running {
+        let more = format!(
+            "[sign_in]\norigin = \"http://localhost:3008\"\ntrusted_proxies = [\"127.0.0.1/32\"]\n\
+             [limits]\nfailures_per_minute = 1000\n{more}"
+        );
+        Running::start_at(&self.configured(&more), clock.clock()).await
+    }
+
+    /// Returns why a server with this configuration doesn't start.
+    pub(crate) async fn refused_with(&self, more: &str) -> String {
+        match Config::read(&self.configured(more)) {
+            Ok(config) => {
+                let sealer = Arc::clone(&self.sealer);
+                let clock = Arc::new(strongroom_api::clock::now);
+                Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
+            }
+            Err(error) => error.to_string(),
+        }
+    }
+
+    pub(crate) fn configured(&self, more: &str) -> PathBuf {
+        let config = format!(
+            "listen = \"127.0.0.1:0\"\ndata = \"data\"\npassphrase_file = \"passphrase\"\n{more}"
+        );
+        let path = self.path("strongroom.toml");
+        std::fs::write(&path, config).unwrap();
+        path
+    }
+}
+
+impl std::ops::Deref for House {
+    type Target = Template;
+
+    fn deref(&self) -> &Template {
+        self.template
+    }
+}
+
+/// A key that is the same in every run.
+pub(crate) fn seeded(number: u8) -> SigningKey {
+    SigningKey::from_bytes(&[number; 32])
+}
+
+fn copy(from: &Path, to: &Path) {
+    strongroom_secrets::make_private_folder(to).unwrap();
+    for entry in std::fs::read_dir(from).unwrap() {
+        let entry = entry.unwrap();
+        let target = to.join(entry.file_name());
+        if entry.file_type().unwrap().is_dir() {
+            copy(&entry.path(), &target);
+        } else {
+            std::fs::copy(entry.path(), target).unwrap();
+        }
+    }
+}

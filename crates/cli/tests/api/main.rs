@@ -1,0 +1,29 @@
+//! The program with a real server and a real log, over HTTP. Tests that need signers or nodes are
+//! in the workspace's `tests`.
+
+#![expect(clippy::unwrap_used, reason = "a test that can't go on fails")]
+#![expect(clippy::indexing_slicing, reason = "missing JSON is null, and fails the assertion")]
+
+mod approvals;
+mod attacks;
+mod founding;
+mod graphql;
+mod house;
+mod idempotency;
+mod ledger_cli;
+mod limits;
+mod log;
+mod pages;
+mod policy_cli;
+#[path = "../../../../tests/src/postgres.rs"]
+mod postgres;
+mod problems;
+mod proofs;
+mod roles;
+mod security;
+mod sign_in;
+mod telling;
+mod terminal;
+mod transactions;
+mod visits;
+mod wallets;

@@ -1,0 +1,257 @@
+//! What the pages say to different people. Tests with a real browser are in the workspace's `tests`.
+
+use std::{path::Path, time::Instant};
+
+use serde_json::{Value, json};
+use strongroom_domain::charter::Role;
+use strongroom_projections::TRANSFERS;
+
+use crate::house::{House, PEOPLE, payment, say};
+
+#[tokio::test]
+async fn an_approver_sees_what_waits_for_them_behind_a_hundred_other_proposals() {
+    let house = House::new();
+    let server = house.serve().await;
+    let cyd = house.token("cyd");
+    let ian = house.token("ian");
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    // Cyd can't answer her own.
+    for number in 0..100 {
+        let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body).await;
+        assert!(!own.text("proposal").is_empty());
+    }
+    let proposal = server.post(&ian, "/transactions", "asked", &body).await.text("proposal");
+    let page = server.raw("/approvals", Some(&cyd)).await.text();
+    let (mine, _) = page.split_once("Waiting for others").unwrap();
+    assert!(mine.contains(&format!("/approvals/{proposal}")), "{page}");
+    assert!(mine.contains("<span class=\"count\">1<"), "{page}");
+    assert!(page.len() < 100_000, "a page must be small: {}", page.len());
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn people_are_named_beside_the_statement_until_their_names_are_erased() {
+    let house = House::new();
+    let path = |name: &str| house.path(name).display().to_string();
+    let data = path("data");
+    let passphrase = path("passphrase");
+    let file = path("names.json");
+    let store = |names: Value| {
+        std::fs::write(&file, names.to_string()).unwrap();
+        say(&["names", &file, "--data", &data, "--passphrase-file", &passphrase])
+    };
+    let server = house.serve().await;
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&house.token("cyd"), "/transactions", "asked", &body).await;
+    let proposal = response.text("proposal");
+    let read = async || {
+        let page = server.raw(&format!("/approvals/{proposal}"), Some(&house.token("ada"))).await;
+        page.text()
+    };
+    let cyd = PEOPLE[2].1;
+    store(json!({ cyd: "Cyd <b>Charisse</b>" })).unwrap();
+    let page = read().await;
+    let named = format!("<dt>Cyd &lt;b&gt;Charisse&lt;/b&gt;</dt><dd><code>{cyd}</code></dd>");
+    assert!(page.contains(&named), "{page}");
+    for file in ["data/state.db", "data/state.db-wal"] {
+        let stored = std::fs::read(house.path(file)).unwrap();
+        assert!(!String::from_utf8_lossy(&stored).contains("Charisse"), "it must be encrypted");
+    }
+
+    assert!(store(json!({ cyd: "Cyd\u{202e}" })).is_err(), "nobody sees that character");
+    assert!(read().await.contains("Charisse"), "a refused file changes nothing");
+    store(json!({})).unwrap();
+    let page = read().await;
+    assert!(page.contains(cyd) && !page.contains("Charisse"), "{page}");
+    server.stop().await;
+}
+
+/// Copies a report's newest row, with these SQL expressions in some columns. `n` is the copy's number.
+fn multiply(db: &rusqlite::Connection, report: &str, copies: u32, changes: &[(&str, &str)]) {
+    let mut columns = db.prepare("SELECT name FROM pragma_table_info(?)").unwrap();
+    let columns = columns.query_map([report], |row| row.get::<_, String>(0)).unwrap();
+    let values = columns.map(Result::unwrap).map(|column| {
+        let new = changes.iter().find(|(name, _)| *name == column);
+        new.map_or_else(|| format!("[{column}]"), |(_, sql)| (*sql).to_owned())
+    });
+    let values = values.collect::<Vec<_>>().join(", ");
+    db.execute_batch(&format!(
+        "CREATE TEMP TABLE one AS SELECT * FROM [{report}] ORDER BY row DESC LIMIT 1;
+         WITH RECURSIVE numbers (n) AS
+             (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})
+         INSERT INTO [{report}] SELECT {values} FROM one, numbers;
+         DROP TABLE one;"
+    ))
+    .unwrap();
+}
+
+/// The client of one in a hundred copies.
+const OTHER: &str = "00000000-0000-4000-9000-000000000001";
+
+/// Adds withdrawals, with their proposals and an entry each, to the reports of a server that doesn't run.
+fn add_withdrawals(reports: &Path, copies: u32) {
+    let db = rusqlite::Connection::open(reports).unwrap();
+    let row = ("row", "1000000 + n");
+    let position = ("position", "1000000 + n");
+    let id = "printf('00000000-0000-4000-8000-%012d', n)";
+    let time = "strftime('%Y-%m-%dT%H:%M:%f000Z', 1700000000 + n, 'unixepoch')";
+    let client = format!("iif(n % 100, client, '{OTHER}')");
+    // More are in progress than a list shows.
+    let state = "CASE WHEN n <= 100 THEN 'awaiting-approval' WHEN n <= 200 THEN 'signing'
+                 WHEN n <= 300 THEN 'signed' WHEN n <= 400 THEN 'broadcast'
+                 WHEN n % 10 = 0 THEN 'refused' ELSE 'confirmed' END";
+    let changes = [
+        row,
+        position,
+        ("transaction", id),
+        ("proposal", id),
+        ("client", client.as_str()),
+        ("amount", "CAST(n * 7919 % 1000003 + 1 AS TEXT)"),
+        ("state", state),
+        ("requested_at", time),
+        ("changed_at", time),
+    ];
+    multiply(&db, "transfers", copies, &changes);
+    let state = ("state", "iif(n <= 100, 'open', 'fulfilled')");
+    multiply(&db, "proposals", copies, &[row, position, ("proposal", id), state]);
+    let stream = format!("'transfer-' || {id}");
+    multiply(&db, "entries", copies, &[row, position, ("stream", stream.as_str())]);
+}
+
+/// Lists of withdrawals with every filter and in every order, and the other pages of custody.
+fn paths(transfer: &Value) -> Vec<String> {
+    let text = |column: &str| transfer[column].as_str().unwrap().to_owned();
+    let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
+    let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
+    let more =
+        [String::new(), "state=confirmed".to_owned(), format!("state=confirmed&client={OTHER}")];
+    let mut paths: Vec<_> =
+        ["/", "/deposits", "/clients", "/wallets", "/approvals"].map(str::to_owned).into();
+    paths.push(format!("/withdrawals/{}", text("transaction")));
+    for filter in filters.chain(more) {
+        paths.push(format!("/withdrawals?{filter}"));
+        let sorts = TRANSFERS.columns.iter().filter(|column| column.sortable);
+        paths.extend(sorts.map(|column| format!("/withdrawals?{filter}&sort={}", column.name)));
+    }
+    paths
+}
+
+/// `BENCH_WITHDRAWALS=1000000 cargo test --release -p strongroom-cli --test api pages::pages_stay_small -- --nocapture`
+/// prints how long each page takes with a million withdrawals.
+#[tokio::test]
+async fn pages_stay_small_however_many_withdrawals_there_are() {
+    let copies = std::env::var("BENCH_WITHDRAWALS").map_or(1_000, |count| count.parse().unwrap());
+    let house = House::new();
+    let ian = house.token("ian");
+    let eve = house.token("eve");
+    let server = house.serve().await;
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&ian, "/transactions", "asked", &body).await;
+    let path = format!("/transactions/{}", response.text("transaction"));
+    let transfer = server.get(&eve, &path).await.body["transaction"].clone();
+    server.stop().await;
+    add_withdrawals(&house.path("data/read.db"), copies);
+    let server = house.serve().await;
+    for path in paths(&transfer) {
+        let started = Instant::now();
+        let page = server.raw(&path, Some(&eve)).await;
+        println!("{:8.1?} {:6} bytes {path}", started.elapsed(), page.bytes.len());
+        assert_eq!(page.status, 200, "{path}");
+        assert!(page.bytes.len() < 100_000, "{path} has {} bytes", page.bytes.len());
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_page_says_that_the_newest_entries_are_missing_and_still_shows_what_stops_withdrawals() {
+    let house = House::new();
+    let server = house.serve().await;
+    let read = async || server.raw("/security", Some(&house.token("eve"))).await.text();
+    let notice = "The newest log entries aren’t shown yet";
+    assert!(!read().await.contains(notice));
+    // Nobody else can write to the reports meanwhile, so they fall behind the log.
+    let reports = rusqlite::Connection::open(house.path("data/read.db")).unwrap();
+    reports.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let label =
+        json!({ "labelled": format!("account-{}", house.account), "label": "Aurora Capital" });
+    server.post(&house.token("ian"), "/labels", "label", &label).await;
+    let page = read().await;
+    let custody = server.raw("/withdrawals", Some(&house.token("eve"))).await;
+    reports.execute_batch("ROLLBACK").unwrap();
+    assert_eq!(custody.status, 503);
+    let custody = custody.text();
+    let progress = "log entries (";
+    assert!(custody.contains(progress) && page.contains(progress), "{custody}");
+    assert!(page.contains(notice) && page.contains("All withdrawals are stopped."), "{page}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_search_finds_what_has_an_id_and_shows_what_was_typed_as_text() {
+    let house = House::new();
+    let server = house.serve().await;
+    let search = async |text: &str| {
+        let page = server.raw(&format!("/search?text={text}"), Some(&house.token("ian"))).await;
+        page.text()
+    };
+    let page = search(&house.wallet.to_string()).await;
+    assert!(page.contains(&format!("href=\"/wallets/{}\"", house.wallet)), "{page}");
+    let page = search("%22%3E%3Cscript%3E").await;
+    assert!(
+        page.contains("Nothing has this") && page.contains("&quot;&gt;&lt;script&gt;"),
+        "{page}"
+    );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_administrator_begins_at_the_page_about_security() {
+    let house = House::new();
+    let server = house.serve().await;
+    let page = server.raw("/", Some(&house.token("kim"))).await;
+    assert_eq!(page.status, 200);
+    let page = page.text();
+    assert!(page.contains("All withdrawals are stopped."), "{page}");
+    server.stop().await;
+}
+
+/// The proposal of this kind that a form without fields sends.
+fn proposal(page: &str, kind: &str) -> Value {
+    let (_, form) = page.split_once(&format!("data-kind=\"{kind}\" data-question=\"")).unwrap();
+    let (question, _) = form.split_once('"').unwrap();
+    let question: Value = serde_json::from_str(&question.replace("&quot;", "\"")).unwrap();
+    json!({ "subject": { kind: question } })
+}
+
+#[tokio::test]
+async fn a_compliance_officer_proposes_what_the_compliance_server_links_to() {
+    let house = House::new();
+    let board = json!([{ "approvals": 2, "group": "board" }]);
+    let governance = json!({ "change-governance": {
+        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy_delay_s": 0,
+    }});
+    house.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let officer = house.token_as(Role::Compliance);
+    let server = house.serve().await;
+    let read = async |path: &str| server.raw(path, Some(&officer)).await.text();
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&house.token("cyd"), "/transactions", "asked", &body).await;
+    let transfer = response.text("transaction");
+    let record = "07".repeat(32);
+
+    let about = format!("payment={transfer}&check=travel-rule&record={record}");
+    let page = read(&format!("/compliance/clearances/new?{about}")).await;
+    assert!(!page.contains("data-transfer"), "only officers can stop a withdrawal");
+    let request = proposal(&page, "clearance");
+    let proposed = server.post(&officer, "/proposals", "clear", &request).await;
+    assert_eq!(proposed.status, 202, "{proposed:?}");
+
+    let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
+    let page = read(&format!("/compliance/standings/new?{about}")).await;
+    let request = proposal(&page, "set-client-status");
+    let refused = server.post(&officer, "/proposals", "standing", &request).await;
+    // The policy has no classes of clients.
+    refused.is_problem(422, "refused/client-standing");
+    server.stop().await;
+}

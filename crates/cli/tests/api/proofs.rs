@@ -1,0 +1,313 @@
+//! Checkpoints, tiles and receipts over HTTP, with real outside witnesses. The tests verify them as
+//! outsiders would, with nothing but the ledger's code and the policy.
+
+use std::fs;
+
+use strongroom_api::config::Config;
+use strongroom_commands::checkpoints::KeptError;
+use strongroom_ledger::{
+    KeyName, LogVerifier, Note, Payload, Receipt, Tiles, WitnessPolicy, leaf_hash,
+    tree::{Tile, root, root_tiles},
+};
+use strongroom_server::{ServeError, Server, data_directory::DataDirectory};
+
+use crate::house::{House, Running, Witnesses, payment};
+
+/// The log's public keys, which its witnesses know.
+fn log_of(house: &House, origin: &str) -> LogVerifier {
+    let identity = DataDirectory::open(&house.path("data")).unwrap().identity().unwrap();
+    let bytes = |text: &str| hex::decode(text).unwrap();
+    let name = KeyName::new(origin).unwrap();
+    LogVerifier::new(&name, &bytes(&identity.log_key), &bytes(&identity.log_key_ml_dsa_44)).unwrap()
+}
+
+/// The origin, from the draft that was founded.
+pub(crate) fn origin(house: &House) -> String {
+    let draft: serde_json::Value =
+        serde_json::from_slice(&fs::read(house.path("draft.json")).unwrap()).unwrap();
+    format!("strongroom/{}", draft["log"].as_str().unwrap())
+}
+
+/// Starts a server, and the outside witnesses without which no checkpoint counts.
+pub(crate) async fn witnessed(house: &House, more: &str) -> (Running, Witnesses) {
+    let witnesses = Witnesses::start(log_of(house, &origin(house))).await;
+    let server = house.serve_with(&format!("{}{more}", witnesses.configuration())).await;
+    (server, witnesses)
+}
+
+/// The keys of the log and its witnesses, and how many of them must cosign. It has nothing to do with payments.
+async fn policy(server: &Running, house: &House) -> WitnessPolicy {
+    let told = server.raw("/api/v1/log/policy", Some(&house.token("eve"))).await;
+    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    told.text().parse().unwrap()
+}
+
+/// The newest checkpoint, verified, once it covers the whole log.
+async fn covered(server: &Running, house: &House, policy: &WitnessPolicy) -> (u64, Note) {
+    let end = server.get(&house.token("eve"), "/log/head").await.body["position"].as_u64().unwrap();
+    // A receipt is answered when its entry is covered.
+    server.raw(&format!("/api/v1/receipts/{end}"), Some(&house.token("eve"))).await;
+    let told = server.raw("/checkpoint", None).await;
+    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    assert_eq!(told.cache, "no-cache");
+    let note: Note = told.text().parse().unwrap();
+    let size = policy.witnessed_checkpoint(&note).unwrap().head().size;
+    assert!(size >= end);
+    (size, note)
+}
+
+#[tokio::test]
+async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
+    let house = House::new();
+    let (server, witnesses) = witnessed(&house, "").await;
+    let policy = policy(&server, &house).await;
+    let bob = house.token("bob");
+    let (size, _) = covered(&server, &house, &policy).await;
+    let page = server.get(&bob, "/events?limit=100").await;
+    for event in page.body["items"].as_array().unwrap() {
+        let position = event["position"].as_u64().unwrap();
+        let told = server.raw(&format!("/api/v1/receipts/{position}"), Some(&bob)).await;
+        assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
+        let receipt: Receipt = told.text().parse().unwrap();
+        let checked = receipt.verify(&policy).unwrap();
+        assert_eq!(checked.position().get(), position);
+        let payload = Payload::parse(event["payload"].as_str().unwrap().as_bytes()).unwrap();
+        assert_eq!(checked.elements(), payload.elements());
+        assert!(checked.is_whole());
+        assert!(checked.checkpoint().cosigners().len() >= 3);
+        // The first event can be shown without the others.
+        let told = server.raw(&format!("/api/v1/receipts/{position}?event=1"), Some(&bob)).await;
+        let receipt: Receipt = told.text().parse().unwrap();
+        let first = receipt.verify(&policy).unwrap();
+        assert_eq!(first.elements(), &payload.elements()[1..2]);
+        assert!(!first.is_whole());
+    }
+    assert!(witnesses.sizes().iter().all(|seen| *seen >= size), "{:?}", witnesses.sizes());
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn all_receipts_of_a_transfer_come_in_one_file() {
+    let house = House::new();
+    let (server, _witnesses) = witnessed(&house, "").await;
+    let policy = policy(&server, &house).await;
+    let eve = house.token("eve");
+    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let response = server.post(&house.token("ian"), "/transactions", "t", &body).await;
+    let proposal = response.text("proposal");
+    let answer = server.signed(&house, "bob", &proposal).await;
+    server.post(&house.token("bob"), &format!("/approvals/{proposal}"), "a", &answer).await;
+    let path = format!("/transactions/{}", response.text("transaction"));
+    let story = server.get(&eve, &path).await;
+    let told = server.raw(&format!("/api/v1{path}/receipts"), Some(&eve)).await;
+    assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
+    let receipts = Receipt::read_all(&told.text()).unwrap();
+    let proven = receipts.iter().map(|receipt| receipt.verify(&policy).unwrap().position().get());
+    let entries = story.body["entries"].as_array().unwrap().iter();
+    let mut entries: Vec<_> = entries.map(|entry| entry["position"].as_u64().unwrap()).collect();
+    // The request has several events, and one receipt.
+    entries.dedup();
+    assert_eq!(entries.len(), 2);
+    assert_eq!(proven.collect::<Vec<_>>(), entries);
+    server
+        .get(&eve, &format!("/transactions/{}/receipts", house.account))
+        .await
+        .is_problem(404, "not-found");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_server_checks_controls_by_itself() {
+    let house = House::new();
+    let folder = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/audit/controls");
+    let server = house.serve_with(&format!("[controls]\nfolder = {folder:?}\n")).await;
+    let eve = house.token("eve");
+    let report = loop {
+        let report = server.get(&eve, "/controls").await;
+        if report.status == 200 {
+            break report.body;
+        }
+        report.is_problem(503, "unavailable");
+        tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+    };
+    let first = server.get(&eve, "/events?limit=1").await;
+    assert_eq!(report["log"]["genesis"], first.body["items"][0]["leaf"]);
+    assert!(report["controls"].as_array().unwrap().len() > 20);
+    server.stop().await;
+    let refused = house.refused_with("[controls]\nfolder = \"data\"\n").await;
+    assert!(refused.contains("there is no control here"), "{refused}");
+}
+
+#[tokio::test]
+async fn anybody_can_rebuild_the_tree_from_its_tiles() {
+    let house = House::new();
+    let (server, _witnesses) = witnessed(&house, "").await;
+    let policy = policy(&server, &house).await;
+    let (size, note) = covered(&server, &house, &policy).await;
+    let mut tiles = Vec::new();
+    for tile in root_tiles(size) {
+        let told = server.raw(&format!("/tile/{tile}"), None).await;
+        assert_eq!((told.status, told.kind.as_str()), (200, "application/octet-stream"));
+        assert_eq!(told.cache, "public, max-age=31536000, immutable");
+        let hash = |bytes: &[u8]| strongroom_ledger::Digest(bytes.try_into().unwrap());
+        tiles.push((tile, told.bytes.chunks(32).map(hash).collect::<Vec<_>>()));
+    }
+    let leaves = tiles.iter().find(|(tile, _)| tile.level == 0).unwrap().clone();
+    let head = policy.witnessed_checkpoint(&note).unwrap().head();
+    assert_eq!(root(size, &tiles.into_iter().collect::<Tiles>()).unwrap(), head.root);
+    // Entries hash to the leaves.
+    let path = leaves.0.to_string();
+    let path = format!("/tile/entries/{}", path.strip_prefix("0/").unwrap());
+    assert_eq!(server.raw(&path, None).await.status, 401);
+    assert_eq!(server.raw(&path, Some(&house.token("bob"))).await.status, 403);
+    let told = server.raw(&path, Some(&house.token("eve"))).await;
+    assert_eq!(told.cache, "private, max-age=31536000, immutable");
+    let mut rest = told.bytes.as_slice();
+    let mut hashes = Vec::new();
+    while let Some((length, after)) = rest.split_first_chunk::<2>() {
+        let (entry, after) = after.split_at(usize::from(u16::from_be_bytes(*length)));
+        hashes.push(leaf_hash(entry));
+        rest = after;
+    }
+    assert_eq!(hashes, leaves.1);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn missing_tiles_and_receipts_are_not_found() {
+    let house = House::new();
+    let (server, _witnesses) = witnessed(&house, "[transparency]\npublic_entries = true\n").await;
+    let policy = policy(&server, &house).await;
+    let (size, _) = covered(&server, &house, &policy).await;
+    let wider = Tile { level: 0, index: 0, width: u16::try_from(size).unwrap() + 1 };
+    for path in [format!("/tile/{wider}"), "/tile/1/000".to_owned(), "/tile/0/x001/000".to_owned()]
+    {
+        assert_eq!(server.raw(&path, None).await.status, 404, "{path}");
+    }
+    for path in ["/tile/0/0", "/tile/00/000", "/tile/9/000", "/tile/0/000.p/0", "/tile/0/000.p/256"]
+    {
+        assert_eq!(server.raw(path, None).await.status, 400, "{path}");
+    }
+    // Public, as configured.
+    assert_eq!(server.raw("/tile/entries/000.p/1", None).await.status, 200);
+    assert_eq!(server.raw("/tile/entries/x001/000", None).await.status, 404);
+    let eve = house.token("eve");
+    for position in ["0", "999999"] {
+        server.get(&eve, &format!("/receipts/{position}")).await.is_problem(404, "not-found");
+    }
+    server.get(&eve, "/receipts/1?event=99").await.is_problem(404, "not-found");
+    server.get(&eve, "/receipts/first").await.is_problem(400, "malformed");
+    let view = server.get(&eve, "/log/checkpoint").await;
+    assert_eq!(view.body["cosigned_by"].as_array().unwrap().len(), 3);
+    assert!(view.body["size"].as_u64().unwrap() >= size);
+    let answer = server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
+    let answer = answer.await;
+    assert_eq!(answer["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 3);
+    let receipt: Receipt = answer["data"]["receipt"].as_str().unwrap().parse().unwrap();
+    assert_eq!(receipt.verify(&policy).unwrap().position().get(), 1);
+    let metrics = server.raw("/metrics", None).await.text();
+    assert!(metrics.contains("strongroom_checkpoint_cosignatures 3"), "{metrics}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn without_witnesses_the_server_serves_and_says_that_nothing_is_covered() {
+    let house = House::new();
+    let server = house.serve().await;
+    let eve = house.token("eve");
+    let unavailable = server.get(&eve, "/receipts/1").await;
+    unavailable.is_problem(503, "unavailable");
+    assert!(unavailable.retry_after.is_some());
+    assert!(unavailable.text("detail").contains("0 of 3 cosignatures"), "{unavailable:?}");
+    let ready = server.raw("/readyz", None).await;
+    assert_eq!(ready.status, 200, "everything else works");
+    assert!(ready.text().contains("no new checkpoint: 0 of 3 cosignatures"));
+    assert_eq!(server.raw("/checkpoint", None).await.status, 503);
+    let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
+    assert_eq!(server.post(&house.token("ian"), "/accounts", "k", &body).await.status, 201);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_restarted_server_asks_witnesses_from_the_size_that_they_cosigned_last() {
+    let house = House::new();
+    let (server, witnesses) = witnessed(&house, "").await;
+    let witness_policy = policy(&server, &house).await;
+    covered(&server, &house, &witness_policy).await;
+    server.stop().await;
+    let before = witnesses.sizes();
+    let server = house.serve_with(&witnesses.configuration()).await;
+    let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
+    assert_eq!(server.post(&house.token("ian"), "/accounts", "k", &body).await.status, 201);
+    let (size, _) = covered(&server, &house, &witness_policy).await;
+    assert!(before.iter().all(|seen| *seen > 0 && *seen < size), "{before:?} {size}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
+    let house = House::new();
+    let copy = fs::read(house.path("data/log.db")).unwrap();
+    let (server, witnesses) = witnessed(&house, "").await;
+    let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
+    server.post(&house.token("ian"), "/accounts", "k", &body).await;
+    let witness_policy = policy(&server, &house).await;
+    let (size, _) = covered(&server, &house, &witness_policy).await;
+    server.stop().await;
+    for name in ["log.db-wal", "log.db-shm", "read.db", "read.db-wal", "read.db-shm"] {
+        let _ = fs::remove_file(house.path(&format!("data/{name}")));
+    }
+    fs::write(house.path("data/log.db"), copy).unwrap();
+    let config = Config::read(&house.path("strongroom.toml")).unwrap();
+    let refused = Server::open(config).await.err().unwrap();
+    let ServeError::Kept(KeptError::Older { end, cosigned }) = &refused else {
+        panic!("{refused}")
+    };
+    assert_eq!(*cosigned, size);
+    assert!(end < cosigned);
+    assert!(refused.to_string().contains("restored older copy"), "{refused}");
+    drop(witnesses);
+}
+
+/// A quorum adds and removes witnesses, while their addresses are in a file. Neither may stop the
+/// server.
+#[tokio::test]
+async fn a_configured_witness_that_the_charter_does_not_name_stops_no_server() {
+    let house = House::new();
+    let stranger = "[[witnesses]]\nname = \"four.example\"\nurl = \"https://four.example\"\n";
+    let server = house.serve_with(stranger).await;
+    let missing = async {
+        loop {
+            let ready = server.raw("/readyz", None).await.text();
+            if ready.contains("0 of 3 cosignatures") {
+                break ready;
+            }
+            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
+        }
+    };
+    let missing = tokio::time::timeout(std::time::Duration::from_mins(1), missing).await.unwrap();
+    assert!(!missing.contains("four.example"), "it is not asked: {missing}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_witness_is_reached_by_https() {
+    let house = House::new();
+    let plain = "[[witnesses]]\nname = \"one.example\"\nurl = \"http://one.example\"\n";
+    let refused = house.refused_with(plain).await;
+    assert!(refused.contains("https://"), "{refused}");
+}
+
+#[tokio::test]
+async fn the_log_can_be_outside_of_the_data_directory() {
+    let house = House::new();
+    fs::create_dir(house.path("elsewhere")).unwrap();
+    fs::rename(house.path("data/log.db"), house.path("elsewhere/ledger.db")).unwrap();
+    let server = house.serve_with("[log_store]\nlocation = \"elsewhere/ledger.db\"\n").await;
+    let head = server.get(&house.token("eve"), "/log/head").await;
+    assert!(head.body["position"].as_u64().unwrap() > 10);
+    server.stop().await;
+    let refused = house.refused_with("[log_store]\nlocation = \"postgres://me:pw@host/db\"\n");
+    let refused = refused.await;
+    assert!(refused.contains("password") && !refused.contains("pw@"), "{refused}");
+}

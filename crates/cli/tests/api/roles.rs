@@ -1,0 +1,262 @@
+//! Who may do what over HTTP, by every route and every GraphQL field, and tokens that aren't valid.
+//! Another test checks the table of roles in `docs/integrate/authorisation.md`.
+
+use serde_json::{Value, json};
+use strongroom_api::{
+    access::TokenId,
+    authorisation::{Authorisation, Settings},
+    caller::{Caller, Credential},
+    rest::{
+        document,
+        operations::{TABLE, of_route, permissions},
+    },
+};
+use strongroom_domain::{Timestamp, charter::Role};
+
+use crate::house::{House, PEOPLE};
+
+/// Nothing has this id.
+const ID: &str = "00000000-0000-7000-8000-00000000ffff";
+
+/// Fills a route's parameters with values for which there is nothing.
+fn concrete(path: &str) -> String {
+    let path = path.replace("{id}", ID).replace("{proposal}", ID).replace("{level}", "0");
+    let path = path.replace("{message}", "msg_1").replace("{name}", "nothing");
+    path.replace("{position}", "999999").replace("{*index}", "999")
+}
+
+/// A person of the house, who uses a token.
+fn caller(name: &str) -> Caller {
+    let (_, id, roles) = PEOPLE.iter().find(|(known_name, _, _)| *known_name == name).unwrap();
+    let role = |name: &&str| match *name {
+        "initiator" => Role::Initiator,
+        "approver" => Role::Approver,
+        _ => Role::Auditor,
+    };
+    let via = Credential::Token(TokenId::parse("0011223344556677").unwrap());
+    let roles = roles.iter().map(role).collect();
+    let at = Timestamp::from_micros(0);
+    Caller { person: id.parse().unwrap(), roles, clients: None, via, at }
+}
+
+#[tokio::test]
+async fn every_route_does_what_the_policy_decides() {
+    let house = House::new();
+    let server = house.serve_with("[limits]\nfailures_per_minute = 10000\n").await;
+    let policy = Authorisation::new(Settings::default(), permissions());
+    for operation in TABLE.iter() {
+        let name = operation.name;
+        for (method, path) in &operation.routes {
+            let ask = async |token: Option<&str>| {
+                let bearer = format!("Bearer {}", token.unwrap_or_default());
+                let headers = [("authorization", bearer.as_str()), ("idempotency-key", "k")];
+                let headers = if token.is_some() { &headers[..] } else { &headers[1..] };
+                server.send(method, &concrete(path), headers, "").await
+            };
+            let stranger = ask(None).await;
+            if policy.permits_anybody(name) {
+                let refused = stranger.body["rule"] == "role-missing";
+                assert!(!refused, "{method} {path}: {stranger:?}");
+                continue;
+            }
+            // Pages send a person to sign in, and explain a refusal in words.
+            if !path.starts_with("/api/") && !path.starts_with("/tile/") && *path != "/graphql" {
+                continue;
+            }
+            assert_eq!(stranger.status, 401, "{method} {path}: {stranger:?}");
+            for person in ["ian", "bob", "eve"] {
+                let answer = ask(Some(&house.token(person))).await;
+                let refused = answer.body["rule"] == "role-missing";
+                let may = policy.permits(&caller(person), name);
+                assert_eq!(refused, !may, "{person}: {method} {path}: {answer:?}");
+                assert_ne!(answer.status, 405, "{method} {path}");
+                assert_ne!(answer.status, 401, "{method} {path}: {answer:?}");
+            }
+        }
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
+    let house = House::new();
+    let server = house.serve().await;
+    let policy = Authorisation::new(Settings::default(), permissions());
+    let subject = &document()["components"]["schemas"]["OpenProposal"]["properties"]["subject"];
+    let mut refused_kinds = 0;
+    for variant in subject["oneOf"].as_array().unwrap() {
+        let (kind, question) = variant["properties"].as_object().unwrap().iter().next().unwrap();
+        let body = json!({ "subject": { kind: question["examples"][0] } });
+        let answer = server.post(&house.token("ian"), "/proposals", kind, &body).await;
+        let name = format!("propose-{kind}");
+        let refusal = format!("{name} needs one of these roles");
+        let is_refused =
+            answer.body["detail"].as_str().is_some_and(|text| text.starts_with(&refusal));
+        assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{answer:?}");
+        refused_kinds += usize::from(is_refused);
+    }
+    assert_eq!(refused_kinds, 5, "compliance officers propose these");
+    server.stop().await;
+}
+
+/// A call of a GraphQL field, with a value for each argument that it needs.
+fn call(field: &Value) -> String {
+    let needed = field["args"].as_array().unwrap().iter();
+    let needed = needed.filter(|argument| argument["type"]["kind"] == "NON_NULL");
+    let arguments: Vec<_> = needed
+        .map(|argument| {
+            let value = match argument["type"]["ofType"]["name"].as_str() {
+                Some("String") => format!("\"{ID}\""),
+                Some("Int") => "999999".to_owned(),
+                Some("Boolean") => "true".to_owned(),
+                Some(_) => "{}".to_owned(),
+                None => "[]".to_owned(),
+            };
+            format!("{}: {value}", argument["name"].as_str().unwrap())
+        })
+        .collect();
+    let arguments =
+        if arguments.is_empty() { String::new() } else { format!("({})", arguments.join(", ")) };
+    let fields = if field["type"]["kind"] == "SCALAR" { "" } else { "{ __typename }" };
+    format!("{}{arguments} {fields}", field["name"].as_str().unwrap())
+}
+
+#[tokio::test]
+async fn every_graphql_field_does_what_the_policy_decides() {
+    let house = House::new();
+    let server = house.serve().await;
+    let policy = Authorisation::new(Settings::default(), permissions());
+    let type_fields =
+        "{ fields { name args { name type { kind ofType { name } } } type { kind } } }";
+    let schema = format!("{{ __schema {{ queryType {type_fields} mutationType {type_fields} }} }}");
+    let schema = server.graphql(&house.token("eve"), &schema).await;
+    for (path, methods) in document()["paths"].as_object().unwrap() {
+        for (method, operation) in methods.as_object().unwrap() {
+            let id = operation["operationId"].as_str().unwrap().replace('_', "");
+            let root = if method == "get" { "query" } else { "mutation" };
+            let fields = &schema["data"]["__schema"][format!("{root}Type")]["fields"];
+            let mut fields = fields.as_array().unwrap().iter();
+            let is_same = |field: &&Value| field["name"].as_str().unwrap().to_lowercase() == id;
+            let Some(field) = fields.find(is_same) else { continue };
+            let query = format!("{root} {{ {} }}", call(field));
+            let name = of_route(&method.to_uppercase(), path).unwrap();
+            for person in ["ian", "bob", "eve"] {
+                let answer = server.graphql(&house.token(person), &query).await;
+                let refused = answer["errors"][0]["extensions"]["rule"] == "role-missing";
+                let may = policy.permits(&caller(person), name);
+                assert_eq!(refused, !may, "{person}: {query}: {answer}");
+            }
+        }
+    }
+    server.stop().await;
+}
+
+#[test]
+fn every_operation_is_described() {
+    for (path, methods) in document()["paths"].as_object().unwrap() {
+        for (method, operation) in methods.as_object().unwrap() {
+            assert!(operation["summary"].is_string(), "{method} {path}");
+            assert!(!operation["responses"].as_object().unwrap().is_empty(), "{method} {path}");
+            for parameter in operation["parameters"].as_array().into_iter().flatten() {
+                let described = parameter["description"].is_string();
+                assert!(described, "{method} {path}: no description: {parameter}");
+                assert!(
+                    !parameter["example"].is_null(),
+                    "{method} {path}: no example: {parameter}"
+                );
+            }
+            for answer in operation["responses"].as_object().unwrap().values() {
+                for body in
+                    answer["content"].as_object().into_iter().flat_map(|content| content.values())
+                {
+                    let is_text = body["schema"]["type"] == "string";
+                    let is_explained = !is_text || body["example"].is_string();
+                    assert!(is_explained, "{method} {path}: no example: {body}");
+                }
+            }
+        }
+    }
+}
+
+#[test]
+fn every_field_is_described() {
+    let described = |owner: &str, name: &str, field: &Value| {
+        let text = field.to_string();
+        assert!(text.contains("\"description\":"), "{owner}.{name} has no description");
+        // A schema that it refers to has examples.
+        let has_some = text.contains("\"example") || text.contains("\"$ref\"");
+        assert!(has_some, "{owner}.{name} has no example: {text}");
+    };
+    for (owner, schema) in document()["components"]["schemas"].as_object().unwrap() {
+        for (name, field) in schema["properties"].as_object().into_iter().flatten() {
+            described(owner, name, field);
+        }
+    }
+}
+
+/// Requests that change nothing in the log, or can be repeated without harm.
+fn needs_no_key(path: &str) -> bool {
+    let parts =
+        ["/sign", "/preview", "/resend", "/sign-in/", "/enrolment", "/session/", "/passkeys"];
+    parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
+        || path.ends_with("/recovery-codes")
+}
+
+#[tokio::test]
+async fn the_document_says_which_requests_need_an_idempotency_key() {
+    let house = House::new();
+    let server = house.serve().await;
+    let document = server.send("GET", "/api/v1/openapi.json", &[], "").await;
+    assert_eq!(document.body["info"]["title"], "Strongroom");
+    for (path, methods) in document.body["paths"].as_object().unwrap() {
+        let Some(post) = methods.get("post") else { continue };
+        let parameters = post["parameters"].as_array().cloned().unwrap_or_default();
+        let named = parameters.iter().any(|parameter| parameter["name"] == "Idempotency-Key");
+        assert_eq!(named, !needs_no_key(path), "{path}");
+        let bearer = format!("Bearer {}", house.token("cyd"));
+        let headers = [("authorization", bearer.as_str())];
+        let answer = server.send("POST", &concrete(path), &headers, "{}").await;
+        let missing = answer.body["type"] == "/problems/idempotency-key-missing";
+        // Callers who may not use the route learn nothing else about it.
+        let refused = answer.status == 403;
+        assert!(refused || missing == named, "{path}: {answer:?}");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn generators_of_clients_can_read_the_document() {
+    let house = House::new();
+    let server = house.serve().await;
+    let document = server.send("GET", "/api/v1/openapi.json", &[], "").await.body;
+    server.stop().await;
+    assert_eq!(document["openapi"], "3.0.3");
+    let text = document.to_string();
+    for reference in text.split("\"$ref\":\"#").skip(1) {
+        let (pointer, _) = reference.split_once('"').unwrap();
+        assert!(document.pointer(pointer).is_some(), "{pointer} is missing");
+    }
+    for only_ours in ["{*", "\"null\"", "\"examples\":"] {
+        assert!(!text.contains(only_ours), "generators don't understand {only_ours}");
+    }
+    // `scripts/clients` reads this file in `make test-all`.
+    std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/openapi.json"), text).unwrap();
+}
+
+#[tokio::test]
+async fn a_wrong_or_revoked_token_is_refused_even_while_the_server_runs() {
+    let house = House::new();
+    let server = house.serve().await;
+    let token = house.token("ian");
+    let me = server.get(&token, "/me").await;
+    assert_eq!(me.body["person"], "00000000-0000-4000-8000-000000000004");
+    assert_eq!(me.body["roles"], serde_json::json!(["initiator"]));
+    let mut other = token.clone();
+    let last = other.pop().unwrap();
+    other.push(if last == '0' { '1' } else { '0' });
+    server.get(&other, "/me").await.is_problem(401, "unauthenticated");
+    server.get("nonsense", "/me").await.is_problem(401, "unauthenticated");
+    house.say_token("revoke", &[&me.text("token")]).unwrap();
+    server.get(&token, "/me").await.is_problem(401, "unauthenticated");
+    server.stop().await;
+}

@@ -1,0 +1,185 @@
+//! Recovery codes, and what strangers learn: nothing works twice, and nobody learns who has an account. For an unknown
+//! name, the server invents passkeys (a decoy), so that the answer looks like that for a known one.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use serde_json::{Value, json};
+use strongroom_api::{
+    access::{Credentials, People},
+    state::{ServerState, StateError},
+};
+use strongroom_store::{LogLocation, Options};
+
+use crate::house::{Browser, House, TestClock, person};
+
+#[tokio::test]
+async fn a_recovery_code_works_once_and_only_allows_a_new_passkey() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let welcome = ada.enter(reply);
+    let code = |place: usize| welcome["recovery_codes"][place].as_str().unwrap().to_lowercase();
+    let mut other = Browser::new(&server);
+    let reply = other.by_recovery_code("ada", &code(3)).await;
+    let session = other.enter(reply);
+    assert_eq!(session["stepped_up_at"], Value::Null);
+    other.get("/wallets").await.good();
+    let proposal = format!("/approvals/{}", uuid::Uuid::new_v4());
+    other.own("POST", &proposal, &json!({})).await.is_problem(403, "step-up-needed");
+    other.own("POST", "/recovery-codes", &Value::Null).await.is_problem(403, "step-up-needed");
+    other.by_recovery_code("ada", &code(3)).await.is_problem(401, "sign-in-refused");
+    // With the new passkey, the session is as good as any.
+    let reply = other.add_passkey().await;
+    other.enter(reply);
+    other.own("POST", "/recovery-codes", &Value::Null).await.good();
+    other.sign_in("ada").await.good();
+    // New codes replace the old ones.
+    other.by_recovery_code("ada", &code(4)).await.is_problem(401, "sign-in-refused");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn strangers_who_guess_keep_nobody_from_signing_in() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let server = house.serve_at(&TestClock::default()).await;
+    let mut ada = Browser::new(&server);
+    let reply = ada.enrol_passkey(&invitation, "ada").await;
+    let welcome = ada.enter(reply);
+    let mut thief = Browser::new(&server);
+    thief.address = "198.51.100.9";
+    for _ in 0..25 {
+        let wrong = thief.by_recovery_code("ada", "0000-0000-0000-0000").await;
+        wrong.is_problem(401, "sign-in-refused");
+    }
+    let code = welcome["recovery_codes"][0].as_str().unwrap();
+    ada.by_recovery_code("ada", code).await.good();
+    ada.sign_in("ada").await.good();
+    server.stop().await;
+}
+
+/// So strangers who begin to sign in can't end what others have begun.
+#[tokio::test]
+async fn the_browser_alone_keeps_what_a_sign_in_has_begun() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    ada.enrol_passkey(&invitation, "ada").await.good();
+    let ask = async |name: &str| {
+        ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good()
+    };
+    let challenges = [ask("ada").await, ask("ada").await];
+    let length = |challenge: &Value| challenge["ceremony"].as_str().unwrap().len();
+    let decoy = ask("bob").await;
+    assert_eq!(length(&challenges[0]), length(&decoy), "it says nothing about the name");
+    let mut shown = challenges.map(|challenge| {
+        let credential = ada.show(&challenge["passkey"]);
+        json!({ "ceremony": challenge["ceremony"], "credential": credential })
+    });
+    server.stop().await;
+    let server = house.serve_at(&clock).await;
+    let there = Browser::new(&server);
+    let finish = async |shown: &Value| there.own("POST", "/sign-in/passkey/finish", shown).await;
+    finish(&shown[0]).await.good();
+    finish(&shown[0]).await.is_problem(401, "sign-in-refused");
+    clock.pass(5 * 60);
+    finish(&shown[1]).await.is_problem(401, "sign-in-refused");
+    let text = shown[1]["ceremony"].as_str().unwrap().replace('A', "B");
+    shown[1]["ceremony"] = json!(text);
+    finish(&shown[1]).await.is_problem(401, "sign-in-refused");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_unknown_name_gets_the_same_answers_as_a_known_one() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    ada.enrol_passkey(&invitation, "ada").await.good();
+    let passkey_options = async |name: &str| {
+        let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": name })).await.good();
+        begun["passkey"]["publicKey"].clone()
+    };
+    let real = passkey_options("ada").await;
+    let decoy = passkey_options("nobody").await;
+    let again = passkey_options("nobody").await;
+    let shape = |options: &Value| -> Vec<(String, Value)> {
+        let fields = options.as_object().unwrap().iter();
+        fields
+            .filter(|(name, _)| !["challenge", "allowCredentials"].contains(&name.as_str()))
+            .map(|(name, value)| (name.clone(), value.clone()))
+            .collect()
+    };
+    assert_eq!(shape(&real), shape(&decoy));
+    assert_eq!(decoy["allowCredentials"], again["allowCredentials"]);
+    assert_ne!(decoy["challenge"], again["challenge"]);
+    let lengths = |options: &Value, field: &str| options[field].as_str().unwrap().len();
+    assert_eq!(lengths(&real, "challenge"), lengths(&decoy, "challenge"));
+    let keys = |options: &Value| {
+        let first = options["allowCredentials"][0].as_object().unwrap();
+        first.keys().cloned().collect::<Vec<_>>()
+    };
+    assert_eq!(keys(&real), keys(&decoy));
+    // Invented passkeys differ in number and in the length of their ids, as real ones do.
+    let mut counts = BTreeSet::new();
+    let mut lengths = BTreeSet::new();
+    for number in 0..60 {
+        let decoy = passkey_options(&format!("nobody-{number}")).await;
+        let allowed = decoy["allowCredentials"].as_array().unwrap();
+        counts.insert(allowed.len());
+        lengths.extend(allowed.iter().map(|passkey| passkey["id"].as_str().unwrap().len()));
+    }
+    assert!(counts.len() > 1 && lengths.len() > 1, "{counts:?} {lengths:?}");
+    // All wrong attempts get the same answer.
+    let known_name = ada.by_recovery_code("ada", "0000-0000-0000-0000").await;
+    let unknown = ada.by_recovery_code("nobody", "0000-0000-0000-0000").await;
+    assert_eq!((known_name.status, &known_name.body), (unknown.status, &unknown.body));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_passkey_that_may_have_been_copied_raises_an_alarm() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    ada.enrol_passkey(&invitation, "ada").await.good();
+    ada.sign_in("ada").await.good();
+    // A passkey counts its uses. This is as if somebody had used a copy meanwhile, many times.
+    let log = LogLocation::Sqlite(house.path("data/log.db"));
+    let file = house.path("data/state.db");
+    let sealer = Arc::clone(&house.sealer);
+    let state = ServerState::open(&log, &Options::default(), &file, sealer).await.unwrap();
+    let count = |credentials: &mut Credentials| {
+        let mut json = serde_json::to_value(&*credentials).unwrap();
+        json["account"]["passkeys"][0]["passkey"]["cred"]["counter"] = json!(1000);
+        *credentials = serde_json::from_value(json).unwrap();
+        Ok::<_, StateError>(())
+    };
+    People(state).change(person("ada"), clock.now(), count).await.unwrap();
+    ada.sign_in("ada").await.is_problem(401, "sign-in-refused");
+    server.stop().await;
+    // The job looks for such passkeys at each start, and every minute.
+    let server = house.serve_at(&clock).await;
+    let kim = house.token("kim");
+    for _ in 0..1000 {
+        let alarms = server.get(&kim, "/alarms").await.body;
+        let mut alarms = alarms.as_array().unwrap().iter();
+        if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "copied-passkeys") {
+            assert_eq!(alarm["role"], "administrator");
+            assert_eq!(alarm["subject"], "00000000-0000-4000-8000-000000000001");
+            server.stop().await;
+            return;
+        }
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    panic!("there was no alarm");
+}

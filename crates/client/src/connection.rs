@@ -1,0 +1,127 @@
+//! Sends requests to a running server. A request is never repeated by itself, because it may have taken
+//! effect.
+
+use std::{error::Error, path::PathBuf, time::Duration};
+
+use anyhow::{Result, anyhow};
+use clap::Args;
+use serde_json::Value;
+use strongroom_secrets::{SecretText, read_secret_text};
+use uuid::Uuid;
+
+// The server, and the token that identifies the caller.
+#[derive(Args)]
+pub struct ServerArguments {
+    /// The server's URL.
+    #[arg(long, default_value = "http://127.0.0.1:3008")]
+    pub server: String,
+    /// File with your API token. Its mode must be 0600.
+    #[arg(long)]
+    pub token_file: PathBuf,
+}
+
+pub struct ServerClient {
+    client: reqwest::Client,
+    server: String,
+    token: SecretText,
+}
+
+impl ServerArguments {
+    pub fn open(&self) -> Result<ServerClient> {
+        let token = read_secret_text(&self.token_file)?;
+        let server = self.server.trim_end_matches('/').to_owned();
+        // Proxies and redirects would get the token, so none are used.
+        let client = reqwest::Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .timeout(Duration::from_mins(1))
+            .build()
+            .map_err(|error| failed(&server, &error))?;
+        Ok(ServerClient { client, server, token })
+    }
+}
+
+impl ServerClient {
+    /// `path` begins after `/api/v1`.
+    pub async fn get(&self, path: &str) -> Result<Value> {
+        self.send(self.client.get(format!("{}/api/v1{path}", self.server))).await
+    }
+
+    /// Sends a new idempotency key, so a repeated command takes effect again.
+    pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
+        self.post_once(path, &Uuid::now_v7().to_string(), body).await
+    }
+
+    /// Takes effect once, however often it is sent with the same idempotency key.
+    pub async fn post_once(
+        &self,
+        path: &str,
+        idempotency_key: &str,
+        body: &Value,
+    ) -> Result<Value> {
+        let request = self.client.post(format!("{}/api/v1{path}", self.server));
+        self.send(request.header("idempotency-key", idempotency_key).json(body)).await
+    }
+
+    /// Like [`Self::get`], for a response that isn't JSON.
+    pub async fn get_text(&self, path: &str) -> Result<String> {
+        let request = self.client.get(format!("{}/api/v1{path}", self.server));
+        let (status, text) = self.fetch(request).await?;
+        if status.is_success() { Ok(text) } else { Err(self.refused(status, &text)) }
+    }
+
+    async fn send(&self, request: reqwest::RequestBuilder) -> Result<Value> {
+        let (status, text) = self.fetch(request).await?;
+        // A proxy may answer instead of the server, and not with JSON.
+        match serde_json::from_str(&text) {
+            Ok(body) if status.is_success() => Ok(body),
+            Ok(_) | Err(_) => Err(self.refused(status, &text)),
+        }
+    }
+
+    /// Returns the response's status and body.
+    async fn fetch(
+        &self,
+        request: reqwest::RequestBuilder,
+    ) -> Result<(reqwest::StatusCode, String)> {
+        let failed_request = |error: reqwest::Error| failed(&self.server, &error);
+        let response =
+            request.bearer_auth(self.token.expose()).send().await.map_err(failed_request)?;
+        let status = response.status();
+        Ok((status, response.text().await.map_err(failed_request)?))
+    }
+
+    fn refused(&self, status: reqwest::StatusCode, text: &str) -> anyhow::Error {
+        let problem: Option<Value> = serde_json::from_str(text).ok();
+        let reason = problem_line(&status.to_string(), problem.as_ref());
+        anyhow!("the server {}: {reason}", self.server)
+    }
+}
+
+/// A problem document in one line.
+fn problem_line(status: &str, problem: Option<&Value>) -> String {
+    let field = |name: &str| problem.and_then(|problem| problem.get(name)).and_then(Value::as_str);
+    let detail = field("detail").or(field("title")).unwrap_or("this isn't a Strongroom server");
+    match field("rule") {
+        Some(rule) => format!("{status}, rule {rule}: {detail}"),
+        None => format!("{status}: {detail}"),
+    }
+}
+
+/// The last cause says what happened, such as a refused connection.
+fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
+    let mut reason = String::new();
+    let mut cause: Option<&dyn Error> = error.source();
+    while let Some(inner) = cause {
+        reason = inner.to_string();
+        cause = inner.source();
+    }
+    if reason.is_empty() {
+        reason = error.to_string();
+    }
+    if error.is_timeout() {
+        "it didn't answer in time. The request may have taken effect: check before you repeat it"
+            .clone_into(&mut reason);
+    }
+    anyhow!("the server {server}: {reason}")
+}

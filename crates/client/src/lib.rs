@@ -1,0 +1,56 @@
+//! The commands of `strongroom` that only talk to a running server, and the keys with which people sign. They use
+//! none of the server's code, so an approver who reviews what signs for them can stop here.
+//!
+//! # Example
+//!
+//! ```
+//! use strongroom_client::approval_key::ApprovalKey;
+//! use strongroom_secrets::Secret;
+//!
+//! # let folder = tempfile::tempdir()?;
+//! let directory = folder.path().join("key");
+//! let passphrase = Secret::new(b"correct horse battery staple".to_vec());
+//! ApprovalKey::create(&directory, &passphrase)?;
+//! let signature = ApprovalKey::open(&directory, &passphrase)?.sign("the text of a statement");
+//! assert_eq!(signature.0.len(), 64);
+//! # Ok::<(), anyhow::Error>(())
+//! ```
+//!
+//! # Where to start
+//!
+//! - [`ServerArguments`] and [`ServerClient`]: send requests.
+//! - [`Approve`]: shows a statement, and signs exactly this text.
+//! - [`KeyArguments`]: opens a key in a file ([`approval_key`]) or in a PKCS#11 token ([`token_key`]).
+//! - [`LabelCommand`]: the shortest command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
+
+pub mod approval_key;
+mod approve;
+mod connection;
+mod cosigners;
+mod follow;
+mod key;
+mod label;
+mod lightning;
+mod price;
+mod reserves;
+mod shares;
+mod terminal;
+pub mod token_key;
+mod visit;
+mod wallet;
+
+pub use approve::Approve;
+pub use connection::{ServerArguments, ServerClient};
+pub use cosigners::{
+    KeyProofCommand, ProofExport, ProofImport, PsbtCommand, PsbtExport, PsbtImport,
+    WalletDescriptor,
+};
+pub use key::{KeyArguments, KeyCommand, KeyNew, OpenApprovalKey};
+pub use label::{LabelCommand, parse_label};
+pub use lightning::LightningCommand;
+pub use price::{DifferenceCommand, PriceCommand, PriceSign};
+pub use reserves::ReservesRequest;
+pub use shares::{KeyAdd, KeyRefresh, KeyReplace, SignerCommand};
+pub use terminal::{Say, cant_read, cant_write, read_file, read_json, wait_for};
+pub use visit::{VisitCommand, VisitExport};
+pub use wallet::{RotateAll, WalletCommand, WalletRotate};

@@ -1,0 +1,82 @@
+//! The commands of `strongroom reserves` that only send a request. The others need the server's keys.
+
+use anyhow::Result;
+use clap::Subcommand;
+use serde_json::json;
+use strongroom_domain::Digest;
+
+use crate::{Say, ServerArguments, shares::post, wait_for};
+
+#[derive(Subcommand)]
+pub enum ReservesRequest {
+    /// Ask a quorum to prove what clients are owed and what wallets hold. Once people have approved, the server counts
+    /// both, and the wallets' keys sign.
+    Open {
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+    /// Show all proofs, and what the open one waits for.
+    Status {
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+    /// Close a proof, so that its totals can be published.
+    Seal {
+        /// The proof's number.
+        epoch: u32,
+        /// How many wallets to leave out, because their keys have not signed. `status` says how many there are.
+        #[arg(long, default_value_t = 0)]
+        without: usize,
+        /// Publish commitments instead of totals. This is their hash, which `hide` has printed.
+        #[arg(long, value_name = "HASH")]
+        hidden: Option<Digest>,
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+    /// Give a proof up.
+    Abort {
+        /// The proof's number.
+        epoch: u32,
+        /// The reason. Don't name people: nobody can delete it from the log.
+        #[arg(long)]
+        reason: String,
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+    /// Record what came of a sealed proof.
+    Remark {
+        /// The proof's number.
+        epoch: u32,
+        /// `delivered`: every client was given their file. `confirmed` and `disputed` are for auditors and regulators.
+        #[arg(value_parser = ["delivered", "confirmed", "disputed"])]
+        remark: String,
+        /// More about it. Never name people: nobody can delete it from the log.
+        #[arg(long)]
+        reason: String,
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+}
+
+impl ReservesRequest {
+    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Open { at } => {
+                post(at, "/proposals", &json!({ "subject": { "prove-reserves": {} } }), say)
+            }
+            Self::Status { at } => say.json(&wait_for(at.open()?.get("/reserves"))?),
+            Self::Seal { epoch, without, hidden, at } => {
+                let request = json!({ "epoch": epoch, "unproven": without, "hidden": hidden });
+                post(at, "/reserves/seal", &request, say)
+            }
+            Self::Abort { epoch, reason, at } => {
+                let request = json!({ "epoch": epoch, "reason": reason });
+                post(at, "/reserves/abort", &request, say)
+            }
+            Self::Remark { epoch, remark, reason, at } => {
+                let request = json!({ "epoch": epoch, "remark": remark, "reason": reason });
+                post(at, "/reserves/remarks", &request, say)
+            }
+        }
+    }
+}

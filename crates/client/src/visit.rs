@@ -1,0 +1,259 @@
+//! Carries the log to signers without a network, on a medium or as QR codes, and their answers back.
+//!
+//! The medium has the same orders as a connected signer gets, one in each line: entries of the log, and after them each
+//! checkpoint that covers them. It ends with the last checkpoint, so newer entries have to wait for the next visit.
+
+use std::{
+    collections::VecDeque,
+    fs::File,
+    io::{self, BufRead as _, BufWriter, Write},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Result, anyhow};
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    SignerId,
+    protocol::{LogEntry, Order},
+};
+use strongroom_ledger::{Checkpoint, Note};
+use strongroom_secrets::terminal_size;
+use strongroom_signer_connection::{
+    MEDIUM_FILE,
+    codes::{Content, Scan, check_size, show, until_enter},
+};
+
+use crate::{Say, ServerArguments, ServerClient, cant_write, wait_for};
+
+/// A line on the medium ends once it has this many entries or bytes. A signer reads lines of up to 16 MiB.
+const MAX_BATCH_ENTRIES: usize = 512;
+const MAX_BATCH_BYTES: usize = 2 * 1024 * 1024;
+
+const README: &str = "This medium is for an offline signer of Strongroom. It is as confidential as the log.\n\
+                      At the signer's machine: strongroom-signer visit --data FOLDER --in THIS-MEDIUM\n\
+                      Leave it there afterwards. The answers come out as QR codes.\n";
+
+#[derive(Subcommand)]
+pub enum VisitCommand {
+    /// Write the log for an offline signer to a medium, or show it as QR codes.
+    Export(VisitExport),
+    /// Send an offline signer's answers to the server. Scan its QR codes with a hand scanner, or pipe
+    /// `zbarcam --raw` into this command.
+    Import {
+        // The server, and the token that identifies the caller.
+        #[command(flatten)]
+        at: ServerArguments,
+    },
+}
+
+#[derive(Args)]
+pub struct VisitExport {
+    /// The signer's id.
+    pub signer: SignerId,
+    /// The medium's folder.
+    #[arg(long, required_unless_present = "qr")]
+    pub out: Option<PathBuf>,
+    /// Show QR codes instead, until Enter is pressed. For up to 128 KiB.
+    #[arg(long, conflicts_with = "out")]
+    pub qr: bool,
+    /// Begin after this entry. Default: after what the signer had read at its last recorded visit.
+    #[arg(long)]
+    pub after: Option<u64>,
+    #[command(flatten)]
+    at: ServerArguments,
+}
+
+impl VisitCommand {
+    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Export(export) => export.run(say),
+            Self::Import { at } => {
+                let visited: Value = serde_json::from_slice(&scan(Content::Ours)?)?;
+                say.json(&wait_for(async { at.open()?.post("/visits", &visited).await })?)
+            }
+        }
+    }
+}
+
+/// Reads lines from a scanner until they are complete.
+pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
+    let mut scan = Scan::of(content);
+    let unreadable = |error: io::Error| anyhow!("can't read standard input: {error}");
+    for line in io::stdin().lock().lines() {
+        match scan.take(&line.map_err(unreadable)?) {
+            Ok(Some(data)) => return Ok(data),
+            Ok(None) => {}
+            // The next code may be right, so scanning goes on.
+            Err(error) => writeln!(io::stderr(), "{error}")?,
+        }
+    }
+    Err(unreadable(io::ErrorKind::UnexpectedEof.into()))
+}
+
+impl VisitExport {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let Some(folder) = &self.out else {
+            check_size(Content::Ours, terminal_size())?;
+            let mut data = Vec::new();
+            wait_for(self.write(Path::new("QR codes"), &mut data))?;
+            return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
+        };
+        let path = folder.join(MEDIUM_FILE);
+        let failed = |source| cant_write(&path, source);
+        let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
+        let written = wait_for(self.write(&path, &mut out))
+            .and_then(|entries| out.flush().map(|()| entries).map_err(failed));
+        if written.is_err() {
+            // Otherwise the next attempt would find an unfinished file, and refuse to replace it.
+            let _ = std::fs::remove_file(&path);
+        }
+        let entries = written?;
+        let file = out.into_inner().map_err(|error| failed(error.into_error()))?;
+        file.sync_all().map_err(failed)?;
+        std::fs::write(folder.join("README.txt"), README).map_err(failed)?;
+        say.json(&json!({ "signer": self.signer, "file": path, "entries": entries }))
+    }
+
+    /// Returns the number of entries.
+    async fn write(&self, path: &Path, out: &mut impl Write) -> Result<u64> {
+        let server_client = self.at.open()?;
+        let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
+        let path_and_query = format!("/signers/{}/visit?small={}{after}", self.signer, self.qr);
+        let response = server_client.get(&path_and_query).await?;
+        let unexpected_answer = || {
+            anyhow!("the server's answer isn't what this program expects: use the server's version")
+        };
+        let after = response.get("after").and_then(Value::as_u64).ok_or_else(unexpected_answer)?;
+        let checkpoints =
+            response.get("checkpoints").and_then(Value::as_array).ok_or_else(unexpected_answer)?;
+        let due = checkpoints.iter().map(|text| {
+            let text = text.as_str()?;
+            let note: Note = text.parse().ok()?;
+            let checkpoint: Checkpoint = note.text().parse().ok()?;
+            Some((checkpoint.head().size, text.to_owned()))
+        });
+        let due = due.collect::<Option<VecDeque<_>>>().ok_or_else(unexpected_answer)?;
+        let mut medium = Medium { out, due, entries: Vec::new(), bytes: 0, position: after };
+        let written = medium.fill(&server_client, unexpected_answer).await;
+        written.map_err(|error| match error {
+            FillError::Output(source) => cant_write(path, source),
+            FillError::Server(error) => error,
+        })?;
+        Ok(medium.position.saturating_sub(after))
+    }
+}
+
+enum FillError {
+    Output(io::Error),
+    Server(anyhow::Error),
+}
+
+impl From<io::Error> for FillError {
+    fn from(error: io::Error) -> Self {
+        Self::Output(error)
+    }
+}
+
+/// Writes entries, and each checkpoint once all of its entries are there.
+struct Medium<W> {
+    out: W,
+    /// The checkpoints that aren't written yet: their sizes and texts, the smallest first.
+    due: VecDeque<(u64, String)>,
+    /// The entries that aren't written yet.
+    entries: Vec<LogEntry>,
+    /// The length of these entries.
+    bytes: usize,
+    /// The position of the last entry, written or not.
+    position: u64,
+}
+
+impl<W: Write> Medium<W> {
+    /// Writes entries up to the last checkpoint.
+    async fn fill(
+        &mut self,
+        server_client: &ServerClient,
+        unexpected_answer: impl Fn() -> anyhow::Error,
+    ) -> Result<(), FillError> {
+        self.write_covered_checkpoints()?;
+        while !self.due.is_empty() {
+            let page =
+                server_client.get(&format!("/events?limit=500&after={}", self.position)).await;
+            let page = page.map_err(FillError::Server)?;
+            let items = page.get("items").and_then(Value::as_array);
+            let items = items.filter(|items| !items.is_empty());
+            for item in items.ok_or_else(|| FillError::Server(unexpected_answer()))? {
+                let text = |name: &str| item.get(name)?.as_str().map(str::to_owned);
+                let entry = text("entry").zip(text("payload"));
+                let (entry, payload) =
+                    entry.ok_or_else(|| FillError::Server(unexpected_answer()))?;
+                self.add(LogEntry { entry, payload })?;
+                if self.due.is_empty() {
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, entry: LogEntry) -> io::Result<()> {
+        let length = entry.entry.len().saturating_add(entry.payload.len());
+        self.bytes = self.bytes.saturating_add(length);
+        self.entries.push(entry);
+        self.position = self.position.saturating_add(1);
+        if self.entries.len() >= MAX_BATCH_ENTRIES || self.bytes >= MAX_BATCH_BYTES {
+            self.write_entries()?;
+        }
+        self.write_covered_checkpoints()
+    }
+
+    /// Writes the checkpoints whose entries are all there.
+    fn write_covered_checkpoints(&mut self) -> io::Result<()> {
+        while let Some((_, checkpoint)) = self.due.pop_front_if(|(size, _)| *size <= self.position)
+        {
+            self.write_entries()?;
+            self.write_order(&Order::Checkpoint { checkpoint })?;
+        }
+        Ok(())
+    }
+
+    fn write_entries(&mut self) -> io::Result<()> {
+        let entries = std::mem::take(&mut self.entries);
+        self.bytes = 0;
+        if entries.is_empty() { Ok(()) } else { self.write_order(&Order::Extend { entries }) }
+    }
+
+    fn write_order(&mut self, order: &Order) -> io::Result<()> {
+        serde_json::to_writer(&mut self.out, order)?;
+        self.out.write_all(b"\n")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_follows_its_last_entry() {
+        let due = [(2, "a"), (4, "b"), (5, "c")].map(|(size, text)| (size, text.to_owned()));
+        let mut out = Vec::new();
+        let mut medium =
+            Medium { out: &mut out, due: due.into(), entries: Vec::new(), bytes: 0, position: 2 };
+        medium.write_covered_checkpoints().unwrap();
+        for number in 3..=5 {
+            let entry = LogEntry { entry: number.to_string(), payload: String::new() };
+            medium.add(entry).unwrap();
+        }
+        assert!(medium.due.is_empty());
+        let lines = String::from_utf8(out).unwrap();
+        let orders = lines.lines().map(|line| serde_json::from_str::<Order>(line).unwrap());
+        let written = orders.map(|order| {
+            if let Order::Checkpoint { checkpoint } = order {
+                return checkpoint;
+            }
+            let Order::Extend { entries } = order else { panic!("{order:?}") };
+            entries.into_iter().map(|entry| entry.entry).collect()
+        });
+        assert_eq!(written.collect::<Vec<String>>(), ["a", "34", "b", "5", "c"]);
+    }
+}

@@ -1,0 +1,90 @@
+//! `/ask/…`: one question to a contact at an institution that takes no messages. The link is its only secret, and the
+//! names disappear once it is answered.
+
+use askama::Template;
+use axum::{
+    Form,
+    extract::{Path, State},
+};
+use serde::Deserialize;
+use strongroom_api::{failure::Failure, rest::Problem, sign_in::Peer};
+use strongroom_domain::{SubjectId, TransferId};
+use strongroom_pages::frame::Page;
+
+use super::Site;
+use crate::travel::Question;
+
+/// The longest name with which somebody can answer.
+const MAX_NAME_BYTES: usize = 1_000;
+
+#[derive(Template)]
+#[template(path = "ask.html")]
+struct Ask<'a> {
+    institution: &'a str,
+    /// `None` once it is answered.
+    question: Option<&'a Question>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Answer {
+    /// `yes` or `no`.
+    agree: String,
+    /// Who answers.
+    name: String,
+}
+
+/// Finds the question of a link. `place` is the mailbox with all messages about the payment's address. Callers who try
+/// links that don't exist are slowed down.
+async fn find(site: &Site, from: Peer, place: &str, transfer: &str) -> Result<Question, Problem> {
+    let ids = place.parse::<SubjectId>().ok().zip(transfer.parse::<TransferId>().ok());
+    let question = match ids {
+        Some((place, transfer)) => {
+            let ask = move |site: &Site| {
+                site.desk().contact_question(&site.custody.log(), place, transfer)
+            };
+            site.run(ask).await?
+        }
+        None => None,
+    };
+    let Some(question) = question else {
+        let Peer(address) = from;
+        site.entrance.rates.failed(address)?;
+        return Err(
+            Failure::NotFound { what: "question", id: "behind this link".to_owned() }.into()
+        );
+    };
+    Ok(question)
+}
+
+fn question_page(site: &Site, question: &Question) -> Page {
+    let question = Some(question).filter(|question| question.answer.is_none());
+    Page::outside("A payment to your client", &Ask { institution: &site.name, question })
+}
+
+pub(super) async fn page(
+    State(site): State<Site>,
+    from: Peer,
+    Path((place, transfer)): Path<(String, String)>,
+) -> Result<Page, Problem> {
+    let question = find(&site, from, &place, &transfer).await?;
+    Ok(question_page(&site, &question))
+}
+
+pub(super) async fn answer(
+    State(site): State<Site>,
+    from: Peer,
+    Path((place, transfer)): Path<(String, String)>,
+    Form(Answer { agree, name }): Form<Answer>,
+) -> Result<Page, Problem> {
+    let question = find(&site, from, &place, &transfer).await?;
+    let name = name.trim().to_owned();
+    if !["yes", "no"].contains(&agree.as_str()) || name.is_empty() || name.len() > MAX_NAME_BYTES {
+        return Err(Failure::Malformed("write your name, and press yes or no".to_owned()).into());
+    }
+    let place = question.place;
+    let about = question.about.clone();
+    let answer = move |site: &Site| site.desk().answer(place, &about, agree == "yes", &name);
+    site.run(answer).await?;
+    Ok(question_page(&site, &Question { answer: Some(true), ..question }))
+}

@@ -1,0 +1,152 @@
+//! `/cases`: suspicions. People see only the cases that they are assigned to. A case is the list of what they have
+//! added to it.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use axum::{Json, extract::Path};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{ClientId, PersonId, clearance::About};
+use strongroom_job_worker::StepError;
+use strongroom_pages::{
+    escape::Markup,
+    format::{full_time, person},
+    frame::Page,
+    open_payment,
+};
+use uuid::Uuid;
+
+use super::Officer;
+use crate::cases::{Case, CaseEvent};
+
+#[derive(Template)]
+#[template(path = "cases.html")]
+struct Cases {
+    cases: Vec<Case>,
+}
+
+pub(super) async fn list(officer: Officer) -> Result<Page, Problem> {
+    let cases = officer.with_cases(|store| {
+        let mut cases = store.all()?;
+        cases.sort_by_key(|case| case.is_closed);
+        Ok(cases)
+    });
+    let cases = cases.await?;
+    Ok(officer.page("Cases", &Cases { cases }, "Cases"))
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewCase {
+    client: ClientId,
+    reason: String,
+}
+
+pub(super) async fn open(
+    officer: Officer,
+    Json(NewCase { client, reason }): Json<NewCase>,
+) -> Result<Json<Value>, Problem> {
+    let case = officer.with_cases(move |cases| cases.open(client, &reason)).await?;
+    Ok(Json(json!({ "to": format!("/cases/{case}") })))
+}
+
+#[derive(Template)]
+#[template(path = "case.html")]
+struct CasePage {
+    case: Case,
+    /// The time, author and text of each entry.
+    lines: Vec<(Markup, String, String)>,
+}
+
+fn describe(what: &CaseEvent) -> String {
+    match what {
+        CaseEvent::Assigned(people) => {
+            let people: Vec<_> = people.iter().map(ToString::to_string).collect();
+            format!("Assigned to {}", people.join(", "))
+        }
+        CaseEvent::Noted(text) => text.clone(),
+        CaseEvent::Attached { file, .. } => format!("Added the file {file}"),
+        CaseEvent::Stopped(about) => format!("Stopped {about}"),
+        CaseEvent::Reported { to, reference } => format!("Reported to {to}: {reference}"),
+        CaseEvent::Closed(reason) => format!("Closed: {reason}"),
+    }
+}
+
+fn case_id(id: &str) -> Result<Uuid, Failure> {
+    id.parse().map_err(|_| Failure::NotFound { what: "case", id: id.to_owned() })
+}
+
+pub(super) async fn page(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
+    let id = case_id(&id)?;
+    let case = officer.with_cases(move |cases| cases.read(id)).await?;
+    let me = officer.person.to_string();
+    let lines = case.entries.iter().map(|(at, _commitment, entry)| {
+        (full_time(*at), person(&entry.person.to_string(), &me), describe(&entry.what))
+    });
+    let lines = lines.collect();
+    Ok(officer.page("Case", &CasePage { case, lines }, "Cases"))
+}
+
+/// What a form adds to a case.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct NewEntry {
+    kind: Kind,
+    text: String,
+    #[serde(default)]
+    reference: String,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum Kind {
+    Assign,
+    Note,
+    Stop,
+    Report,
+    Close,
+}
+
+pub(super) async fn add(
+    officer: Officer,
+    Path(id): Path<String>,
+    Json(NewEntry { kind, text, reference }): Json<NewEntry>,
+) -> Result<Json<Value>, Problem> {
+    let id = case_id(&id)?;
+    let text = text.trim().to_owned();
+    let what = match kind {
+        Kind::Assign => {
+            let people = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
+            let people: BTreeSet<PersonId> = people.map_err(|_| {
+                Failure::Malformed("write the people’s ids, with spaces between them".to_owned())
+            })?;
+            CaseEvent::Assigned(people)
+        }
+        Kind::Note => CaseEvent::Noted(text),
+        Kind::Stop => CaseEvent::Stopped(payment(&officer, &text)?),
+        Kind::Report => CaseEvent::Reported { to: text, reference },
+        Kind::Close => CaseEvent::Closed(text),
+    };
+    if let CaseEvent::Stopped(about) = &what {
+        // Only those who see the case can stop something because of it. A stopped payment waits until officers decide
+        // about it, as those of the sample do. The payment stops before the case says so: after a crash in between,
+        // only the case's entry is missing.
+        officer.with_cases(move |cases| cases.read(id)).await?;
+        let stopped = officer.site.custody.review(about.clone()).await;
+        stopped.map_err(|error| match error {
+            StepError::Failed(reason) => Failure::Malformed(reason),
+            StepError::Unavailable(reason) | StepError::Corrupt(reason) => {
+                Failure::Unavailable(reason)
+            }
+        })?;
+    }
+    officer.with_cases(move |cases| cases.add(id, what)).await?;
+    Ok(Json(json!({})))
+}
+
+pub(super) fn payment(officer: &Officer, id: &str) -> Result<About, Failure> {
+    let about = officer.site.custody.read(|state| open_payment(state, id));
+    about.ok_or_else(|| Failure::NotFound { what: "open payment", id: id.to_owned() })
+}

@@ -1,0 +1,148 @@
+//! `/clients`: who a client is, what the log says about them, and which records there are. Never whether there is a
+//! case, because only those who are assigned to it may know.
+
+use askama::Template;
+use axum::{
+    extract::{Path, Query},
+    response::{IntoResponse as _, Redirect, Response},
+};
+use serde::Deserialize;
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{ClientId, Digest, SubjectId, clients::ClientStatus, subjects::Purpose};
+use strongroom_pages::{escape::Markup, format::full_time, frame::Page};
+use uuid::Uuid;
+
+use super::Officer;
+use crate::{
+    journal::{Noted, note},
+    private::{DOCUMENTS, GENERAL, Kind, Person},
+};
+
+/// The most records, and the most related people, that a page shows.
+const MAX_SHOWN: usize = 100;
+
+#[derive(Template)]
+#[template(path = "find-client.html")]
+struct FindClient;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct FindQuery {
+    client: Option<ClientId>,
+}
+
+/// Finds a client by the id in the log, because names can't be searched.
+pub(super) async fn find(officer: Officer, Query(query): Query<FindQuery>) -> Response {
+    match query.client {
+        Some(client) => Redirect::to(&format!("/clients/{client}")).into_response(),
+        None => officer.page("Clients", &FindClient, "Clients").into_response(),
+    }
+}
+
+#[derive(Template)]
+#[template(path = "client-data.html")]
+struct ClientData {
+    id: SubjectId,
+    /// `None`: somebody around a client.
+    standing: Option<String>,
+    people: Vec<Person>,
+    /// Owners, payees and others whose data is kept as long as the client's.
+    around: Vec<SubjectId>,
+    /// The time, purpose, kind and commitment of each record.
+    records: Vec<(Markup, Purpose, &'static str, Digest)>,
+    /// How many records the page leaves out.
+    left_out: usize,
+}
+
+const fn kind_name(kind: Kind) -> &'static str {
+    match kind {
+        Kind::Person => "Name",
+        Kind::Document => "Document",
+        Kind::Hold => "Order to keep data",
+        Kind::NotListed => "Not on a list",
+        Kind::Finding => "Screening",
+        Kind::Reason => "Reason",
+        Kind::Disclosure => "Disclosure",
+        Kind::Message => "Message",
+        Kind::Case | Kind::Journal => "",
+    }
+}
+
+fn describe_standing(status: &ClientStatus) -> String {
+    match status {
+        ClientStatus::Active { class, review_by } => {
+            format!("active, in the class {class}, to be reviewed by {review_by}")
+        }
+        ClientStatus::Closed { since } => format!("closed since {since}"),
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ClientQuery {
+    /// A transfer or deposit, whose records are shown, too. Clients have thousands of them.
+    payment: Option<Uuid>,
+}
+
+pub(super) async fn page(
+    officer: Officer,
+    Path(id): Path<String>,
+    Query(ClientQuery { payment }): Query<ClientQuery>,
+) -> Result<Page, Problem> {
+    let unknown = || Failure::NotFound { what: "client", id: id.clone() };
+    let subject: SubjectId = id.parse().map_err(|_| unknown())?;
+    let reader = officer.person;
+    let now = officer.now;
+    let data = officer.site.run(move |site| {
+        // If the subject is a client, both have the same id.
+        let client = ClientId(subject.0);
+        let standing =
+            site.custody.read(|state| state.clients.standing(client).map(describe_standing));
+        if standing.is_none() && site.store.client_of(subject)?.is_none() {
+            return Ok(None);
+        }
+        let mut people = Vec::new();
+        let mut records = Vec::new();
+        let topics = [GENERAL, DOCUMENTS].into_iter().chain(payment);
+        // Cases have pages of their own, for the people who are assigned to them.
+        for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
+            for topic in topics.clone() {
+                for (commitment, record) in site.store.records_about(subject, purpose, topic)? {
+                    if record.head.kind == Kind::Person {
+                        people.push(record.read::<Person>()?);
+                    }
+                    records.push((
+                        record.head.at,
+                        purpose,
+                        kind_name(record.head.kind),
+                        commitment,
+                    ));
+                }
+            }
+        }
+        // This comes before anybody sees the page, so that a crash hides no reading.
+        if !records.is_empty() {
+            let what = format!("all data of {subject}");
+            let noted = Noted::Read { person: reader, what, purpose: Purpose::Identity };
+            note(&site.store, &site.ids, &noted, now)?;
+        }
+        records.sort_by(|first, second| second.cmp(first));
+        let left_out = records.len().saturating_sub(MAX_SHOWN);
+        let shown = records.into_iter().take(MAX_SHOWN);
+        let shown =
+            shown.map(|(at, purpose, kind, commitment)| (full_time(at), purpose, kind, commitment));
+        let mut around = site.store.of_client(client)?;
+        around.retain(|other| *other != subject);
+        around.truncate(MAX_SHOWN);
+        Ok(Some(ClientData {
+            id: subject,
+            standing,
+            people,
+            around,
+            records: shown.collect(),
+            left_out,
+        }))
+    });
+    let data = data.await?.ok_or_else(unknown)?;
+    Ok(officer.page("Client", &data, "Clients"))
+}

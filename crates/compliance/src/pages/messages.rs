@@ -1,0 +1,54 @@
+//! `/messages`: what other institutions ask, and nobody has answered.
+
+use askama::Template;
+use axum::Json;
+use serde::Deserialize;
+use serde_json::{Value, json};
+use strongroom_api::rest::Problem;
+use strongroom_domain::SubjectId;
+use strongroom_pages::frame::Page;
+
+use super::Officer;
+use crate::travel::Question;
+
+#[derive(Template)]
+#[template(path = "messages.html")]
+struct Messages {
+    open: Vec<Question>,
+}
+
+/// What an officer answers.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Answer {
+    /// The mailbox with the messages about the payment's address.
+    place: SubjectId,
+    /// The commitment of the inquiry.
+    about: String,
+    /// `yes` or `no`.
+    agree: String,
+    reason: String,
+}
+
+pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
+    let reader = officer.person;
+    let open = officer.site.run(move |site| {
+        let mut open = site.desk().inquiries(&site.custody.log())?;
+        open.retain(|question| question.answer.is_none());
+        site.note_names(reader, &open.iter().map(|question| question.place).collect())?;
+        Ok(open)
+    });
+    let page = Messages { open: open.await? };
+    Ok(officer.page("Messages", &page, "Messages"))
+}
+
+pub(super) async fn answer(
+    officer: Officer,
+    Json(Answer { place, about, agree, reason }): Json<Answer>,
+) -> Result<Json<Value>, Problem> {
+    let reason = format!("{reason} ({})", officer.person);
+    let answer =
+        move |site: &super::Site| site.desk().answer(place, &about, agree == "yes", &reason);
+    let record = officer.site.run(answer).await?;
+    Ok(Json(json!({ "record": record })))
+}

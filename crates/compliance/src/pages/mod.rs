@@ -1,0 +1,231 @@
+//! The compliance server's pages. Compliance officers see here what the custody server doesn't know: names, evidence,
+//! messages and cases. A contact at another institution sees one question.
+
+mod ask;
+mod cases;
+mod clients;
+mod messages;
+mod reviews;
+
+use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf, sync::Arc};
+
+use axum::{
+    Router,
+    extract::{ConnectInfo, DefaultBodyLimit, FromRef, FromRequestParts, Request, State},
+    http::{Method, Uri, request::Parts},
+    middleware::{self, Next},
+    response::{IntoResponse as _, Redirect, Response},
+    routing::get,
+};
+use strongroom_api::{
+    caller::{Caller, Credential},
+    clock,
+    config::Limits,
+    failure::Failure,
+    rest::{Entrance, Problem, limits::time, signing_in, system::protect},
+    sign_in::Peer,
+};
+use strongroom_domain::{PersonId, Refusal, Rule, SubjectId, Timestamp, charter::Role};
+use strongroom_pages::{
+    assets,
+    frame::{Page, finish_response},
+    sign_in::{Enrol, SignIn},
+};
+
+use crate::{
+    Custody,
+    cases::Cases,
+    journal::note_names,
+    private::{Store, StoreError},
+    travel::{Desk, Ids},
+};
+
+const MAX_BODY_BYTES: usize = 64 * 1024;
+/// Where officers begin.
+const START: &str = "/reviews";
+
+const SECTIONS: &[(&str, &str)] =
+    &[("Reviews", START), ("Messages", "/messages"), ("Clients", "/clients"), ("Cases", "/cases")];
+
+/// What these pages need. Clones share it.
+#[derive(Clone)]
+pub(crate) struct Site {
+    pub(crate) entrance: Entrance,
+    pub(crate) custody: Custody,
+    pub(crate) store: Arc<Store>,
+    pub(crate) ids: Arc<Ids>,
+    /// The compliance server's folder.
+    pub(crate) folder: PathBuf,
+    /// The custody server's origin, to which requests for its pages are redirected.
+    pub(crate) server: Arc<str>,
+    /// The institution, as contacts elsewhere know it.
+    pub(crate) name: Arc<str>,
+}
+
+impl FromRef<Site> for Entrance {
+    fn from_ref(site: &Site) -> Self {
+        site.entrance.clone()
+    }
+}
+
+impl Site {
+    /// Reads or writes personal data on a thread that may block.
+    async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let site = self.clone();
+        let result = tokio::task::spawn_blocking(move || work(&site)).await;
+        let result = result.map_err(|error| Failure::Unavailable(error.to_string()))?;
+        result.map_err(|error| {
+            let reason = error.to_string();
+            match error {
+                StoreError::Refused(_) => Failure::Malformed(reason),
+                StoreError::Unavailable(_) | StoreError::Stale => Failure::Unavailable(reason),
+                StoreError::Corrupt(_) => Failure::Corrupt(reason),
+            }
+        })
+    }
+
+    /// Notes in the journal whose names a page shows. This comes before the page, so that a crash hides no reading.
+    fn note_names(
+        &self,
+        reader: PersonId,
+        subjects: &BTreeSet<SubjectId>,
+    ) -> Result<(), StoreError> {
+        note_names(&self.store, &self.ids, reader, subjects, clock::now())
+    }
+
+    fn desk(&self) -> Desk<'_> {
+        Desk { store: &self.store, ids: &self.ids, folder: &self.folder, now: clock::now() }
+    }
+}
+
+/// A compliance officer who opens a page.
+struct Officer {
+    site: Site,
+    person: PersonId,
+    now: Timestamp,
+}
+
+impl FromRequestParts<Site> for Officer {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, site: &Site) -> Result<Self, Problem> {
+        let Some(caller) = parts.extensions.get::<Caller>().cloned() else {
+            let Peer(address) = Peer::from_request_parts(parts, site).await?;
+            site.entrance.rates.failed(address)?;
+            return Err(Problem(Failure::Unauthenticated));
+        };
+        site.entrance.rates.take(&caller)?;
+        // Here even reading needs a passkey, because it is about people.
+        if caller.via == Credential::Guest {
+            return Err(Problem(Failure::StepUpNeeded));
+        }
+        if !caller.roles.contains(&Role::Compliance) {
+            let reason = "only people with the role compliance see these pages";
+            return Err(Failure::from(Refusal::new(Rule::RoleMissing, reason)).into());
+        }
+        Ok(Self { site: site.clone(), person: caller.person, now: caller.at })
+    }
+}
+
+impl Officer {
+    fn page(&self, title: &str, main: &impl askama::Template, here: &str) -> Page {
+        Page::of_compliance(title, main, SECTIONS, here, self.person)
+    }
+
+    /// Works with the cases that this person can see.
+    async fn with_cases<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Cases<'_>) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, Failure> {
+        let person = self.person;
+        let now = self.now;
+        let work =
+            move |site: &Site| work(&Cases { store: &site.store, ids: &site.ids, person, now });
+        self.site.run(work).await
+    }
+}
+
+pub(crate) fn router(site: Site) -> Router {
+    let (signing_in, _) = signing_in::<Site>().split_for_parts();
+    Router::new()
+        .route("/", get(|| async { Redirect::to(START) }))
+        .route(START, get(reviews::page).post(reviews::explain))
+        .route("/records/{commitment}", get(reviews::record))
+        .route("/records/{commitment}/file", get(reviews::file))
+        .route("/messages", get(messages::page).post(messages::answer))
+        .route("/clients", get(clients::find))
+        .route("/clients/{id}", get(clients::page))
+        .route("/cases", get(cases::list).post(cases::open))
+        .route("/cases/{id}", get(cases::page).post(cases::add))
+        .route("/ask/{place}/{transfer}", get(ask::page).post(ask::answer))
+        .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
+        .route("/enrol", get(|| async { Page::outside("Enrol", &Enrol::new(START)) }))
+        .route("/static/{name}", get(assets::serve))
+        .merge(signing_in)
+        .fallback(redirect_to_custody_server)
+        .layer(middleware::from_fn_with_state(site.clone(), authenticate))
+        .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
+        .layer(middleware::from_fn_with_state(Limits::default().request_seconds, time))
+        .layer(middleware::from_fn(finish_pages))
+        .with_state(site)
+}
+
+/// Pages link to those of the custody server as if they were here, so whatever is unknown here is redirected there.
+async fn redirect_to_custody_server(
+    State(site): State<Site>,
+    method: Method,
+    uri: Uri,
+) -> Response {
+    if method != Method::GET {
+        return Problem(Failure::Method).into_response();
+    }
+    let path = uri.path_and_query().map_or("/", |path| path.as_str());
+    Redirect::to(&format!("{}{path}", site.server)).into_response()
+}
+
+/// Finds out who sends a request. A cookie counts for a change only if the request comes from our own pages.
+async fn authenticate(
+    State(site): State<Site>,
+    ConnectInfo(socket): ConnectInfo<SocketAddr>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let (mut parts, body) = request.into_parts();
+    let sign_in = &site.entrance.sign_in;
+    let peer = match Peer::of(socket, &parts.headers, sign_in.proxies()) {
+        Ok(peer) => peer,
+        Err(failure) => return Problem(failure).into_response(),
+    };
+    parts.extensions.insert(peer);
+    match sign_in.by_session(&parts.headers, peer.0).await {
+        Ok(Some((current, caller))) => {
+            let is_own = [Method::GET, Method::HEAD].contains(&parts.method)
+                || sign_in.site().require_own_page(&parts.headers, &current.secret).is_ok();
+            if is_own {
+                parts.extensions.insert(current);
+                parts.extensions.insert(caller);
+            }
+        }
+        Ok(None) => {}
+        Err(failure) => return Problem(failure).into_response(),
+    }
+    next.run(Request::from_parts(parts, body)).await
+}
+
+async fn finish_pages(request: Request, next: Next) -> Response {
+    let method = request.method().clone();
+    let uri = request.uri().clone();
+    let response = next.run(request).await;
+    // Errors become pages only if a person opens a page. Scripts need them as JSON.
+    let is_page = method == Method::GET && !uri.path().starts_with("/api/");
+    let mut response = if is_page || uri.path().starts_with("/ask/") {
+        finish_response(response, &uri, None).await
+    } else {
+        response
+    };
+    protect(response.headers_mut());
+    response
+}

@@ -1,0 +1,212 @@
+//! `compliance.toml`, and the files and databases that it names.
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::Result;
+use serde::Deserialize;
+use strongroom_api::{clock, config::Logging};
+use strongroom_client::{cant_read, read_file};
+use strongroom_domain::{Address, Asset, Digest, Network, PersonId, charter::Role, policy::Label};
+use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
+use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
+use strongroom_store::LogLocation;
+
+use super::{failed, site::PagesConfig};
+use crate::{
+    Custody, NameIndex, VerifiedLog,
+    private::{Erasure, Store, open_tables},
+    read_copy,
+    travel::{Ids, Institution, Post, TravelRuleParts, TravelRuleService},
+};
+
+/// `compliance.toml`. `data`, `key` and `passphrase_file` can be relative to its folder.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Config {
+    /// The folder for the copy of the log, lists and personal data. It is created.
+    pub(super) data: PathBuf,
+    /// The custody server's origin.
+    pub(super) server: String,
+    /// The hash of the log's first entry.
+    pub(super) genesis: Digest,
+    /// This server's id in the charter: a machine with the role compliance.
+    pub(super) machine: PersonId,
+    /// The directory of its key, which `strongroom key new` created.
+    pub(crate) key: PathBuf,
+    /// File with the key's passphrase. Its mode must be 0600.
+    pub(crate) passphrase_file: PathBuf,
+    /// The database for personal data: a file, or postgres://user@host/database. Default: `private.db` in `data`.
+    pub(super) private: Option<String>,
+    /// What encrypts personal data. The program creates and destroys keys whose names begin with the one here.
+    /// Default: this server's passphrase, which nobody can destroy.
+    pub(super) sealing: Option<Sealing>,
+    /// The PKCS#11 token, if `sealing` names a key in one.
+    pub(super) token: Option<TokenConfig>,
+    /// The same for Vault.
+    pub(super) vault: Option<VaultConfig>,
+    /// Screening services, through small programs of the institution.
+    #[serde(default, rename = "service")]
+    pub(super) services: Vec<ServiceConfig>,
+    /// Where Chainalysis' sanctions oracle is, by network.
+    #[serde(default)]
+    pub(super) oracle: BTreeMap<Network, OracleConfig>,
+    /// Whether to download lists. Otherwise people import them.
+    #[serde(default)]
+    pub(super) download_lists: bool,
+    /// Messages to and from other institutions. Without it, none are exchanged.
+    pub(crate) travel_rule: Option<TravelConfig>,
+    #[serde(default)]
+    pub(super) pages: PagesConfig,
+    #[serde(default)]
+    pub(super) log: Logging,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct ServiceConfig {
+    /// As in the policy, without `service:`.
+    pub(super) name: String,
+    pub(super) url: String,
+    /// File with a bearer token. Its mode must be 0600.
+    pub(super) token_file: Option<PathBuf>,
+    /// Whether it also gets names of people.
+    #[serde(default)]
+    pub(super) gets_names: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OracleConfig {
+    /// The JSON-RPC URL of a node.
+    pub(super) url: String,
+    /// The oracle's address.
+    pub(super) contract: Address,
+}
+
+impl Config {
+    pub(crate) fn read(path: &Path) -> Result<Self> {
+        let wrong = |reason: String| cant_read(path, reason);
+        let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
+        let mut config: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        let folder = path.parent().unwrap_or(Path::new(""));
+        let travel = config.travel_rule.as_mut();
+        let travel = travel.map(|travel| [&mut travel.certificate, &mut travel.key]);
+        let own = [&mut config.data, &mut config.key, &mut config.passphrase_file];
+        for path in own.into_iter().chain(travel.into_iter().flatten()) {
+            *path = folder.join(&*path);
+        }
+        Ok(config)
+    }
+
+    /// The folder with everything that this server stores.
+    pub(crate) fn folder(&self) -> Result<PathBuf> {
+        make_private_folder(&self.data)?;
+        Ok(self.data.clone())
+    }
+
+    /// The folder with the lists' files.
+    pub(crate) fn lists(&self) -> Result<PathBuf> {
+        let folder = self.folder()?.join("lists");
+        make_private_folder(&folder)?;
+        Ok(folder)
+    }
+
+    /// The state of the verified copy of the log.
+    pub(crate) fn log_copy(&self) -> Result<VerifiedLog> {
+        let log_copy = read_copy(&self.folder()?, self.genesis);
+        log_copy.map_err(failed)
+    }
+
+    /// As [`Self::log_copy`], for somebody who wants to read personal data. They need the role compliance, as on the
+    /// pages.
+    pub(crate) fn log_for(&self, person: PersonId) -> Result<VerifiedLog> {
+        let log_copy = self.log_copy()?;
+        log_copy.read(|state| state.charter.in_force()?.may(person, &[Role::Compliance]))?;
+        Ok(log_copy)
+    }
+
+    /// Where personal data is.
+    pub(crate) fn private(&self) -> Result<LogLocation> {
+        match &self.private {
+            Some(place) => Ok(place.parse()?),
+            None => Ok(LogLocation::Sqlite(self.folder()?.join("private.db"))),
+        }
+    }
+
+    /// The keys that encrypt personal data.
+    pub(crate) fn wrapping(&self) -> Result<Arc<dyn DisposableKeys>> {
+        let stores = KeyStores::open(&self.data, self.token.as_ref(), self.vault.as_ref())?;
+        let own = Sealing::Passphrase(self.passphrase_file.clone());
+        let sealing = self.sealing.as_ref().unwrap_or(&own);
+        Ok(stores.disposable(sealing)?)
+    }
+
+    /// Opens the private store. Everything in `erased` is erased again before the first record is used, because the
+    /// database may have been restored from a backup.
+    pub(crate) fn store(&self, erased: Vec<Erasure>) -> Result<Store> {
+        let tables = open_tables(&self.private()?)?;
+        Ok(Store::open(tables, self.wrapping()?, erased, clock::now()))
+    }
+}
+
+/// `[travel_rule]` in `compliance.toml`. The paths can be relative to its folder.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct TravelConfig {
+    /// Where messages of other institutions arrive.
+    pub(crate) listen: SocketAddr,
+    /// How others reach that address: a host, and a port if it isn't 443.
+    pub(crate) host: String,
+    /// This institution, as in its commercial register.
+    pub(crate) name: Label,
+    /// Its Legal Entity Identifier.
+    pub(crate) lei: Label,
+    /// Where it is registered, such as AT.
+    pub(crate) country: Label,
+    /// Its TLS certificate (PEM). Others know its key.
+    pub(crate) certificate: PathBuf,
+    /// The certificate's key (PEM). Its mode must be 0600.
+    pub(crate) key: PathBuf,
+    /// The digital token identifiers (ISO 24165) of tokens.
+    #[serde(default)]
+    tokens: BTreeMap<Asset, Label>,
+}
+
+impl TravelConfig {
+    /// The institution's name.
+    pub(crate) fn name(&self) -> String {
+        self.name.to_string()
+    }
+
+    /// Opens the service that exchanges messages with other institutions. It shares the log, the private store and the
+    /// lists with the rest of the server.
+    pub(crate) fn office(
+        &self,
+        custody: &Custody,
+        store: Arc<Store>,
+        names: NameIndex,
+        folder: &Path,
+    ) -> Result<TravelRuleService> {
+        let certificate = read_file(&self.certificate)?;
+        let tls_identity = Post::new(&certificate, &read_secret(&self.key)?);
+        let name = self.name.clone();
+        let lei = self.lei.clone();
+        let country = self.country.clone();
+        Ok(TravelRuleService::new(TravelRuleParts {
+            custody: custody.clone(),
+            store,
+            names,
+            institution: Institution { name, lei, country },
+            host: self.host.clone(),
+            post: tls_identity.map_err(failed)?,
+            ids: Ids::open(folder)?,
+            identifiers: self.tokens.clone(),
+            folder: folder.to_owned(),
+        }))
+    }
+}

@@ -1,0 +1,110 @@
+//! Serves the pages of compliance officers, and the questions to contacts at other institutions.
+
+use std::{net::SocketAddr, path::Path, sync::Arc};
+
+use ipnet::IpNet;
+use serde::Deserialize;
+use strongroom_api::{
+    access::Program,
+    clock,
+    config::{Limits, SignInConfig},
+    connections::Serving,
+    rest::{Entrance, RateLimits},
+    sign_in::{CharterFacts, SignIn, SignInParts},
+    state::ServerState,
+};
+use strongroom_secrets::{Sealer, Secret};
+use strongroom_store::{LogLocation, Options};
+use tokio::{net::TcpListener, sync::watch};
+
+use crate::{
+    Custody,
+    pages::{Site, router},
+    private::Store,
+    travel::Ids,
+};
+
+/// `[pages]` in `compliance.toml`.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub(crate) struct PagesConfig {
+    /// Where the pages are served. Default: 127.0.0.1:8506.
+    pub(crate) listen: SocketAddr,
+    /// As in the custody server's `[sign_in]`, but another one. People have a passkey for each.
+    origin: Option<String>,
+    /// As in the custody server's `[sign_in]`.
+    trusted_proxies: Option<Vec<IpNet>>,
+}
+
+impl Default for PagesConfig {
+    fn default() -> Self {
+        Self { listen: ([127, 0, 0, 1], 8506).into(), origin: None, trusted_proxies: None }
+    }
+}
+
+/// What the pages share with the rest of the compliance server.
+#[derive(Clone, Copy)]
+pub(crate) struct SiteParts<'a> {
+    pub(crate) data: &'a Path,
+    pub(crate) passphrase: &'a Secret,
+    pub(crate) custody: &'a Custody,
+    pub(crate) store: &'a Arc<Store>,
+    /// The custody server's origin.
+    pub(crate) server: &'a str,
+    /// The institution's name.
+    pub(crate) name: &'a str,
+}
+
+impl PagesConfig {
+    /// Opens the accounts of the people who can sign in here. The charter says who they are.
+    pub(crate) async fn open(&self, parts: SiteParts<'_>) -> Result<Site, String> {
+        let SiteParts { data, passphrase, custody, store, server, name } = parts;
+        let failed = |error: &dyn ToString| error.to_string();
+        let folder = data.join("sign-in");
+        let sealer = Sealer::open(&folder, passphrase);
+        // At the first start there is no folder yet.
+        let sealer = sealer.or_else(|_new| Sealer::create(&folder, passphrase));
+        let sealer = Arc::new(sealer.map_err(|error| failed(&error))?);
+        let config = SignInConfig {
+            origin: self.origin.clone(),
+            trusted_proxies: self.trusted_proxies.clone(),
+        };
+        let location = LogLocation::Sqlite(folder.join("log.db"));
+        let file = folder.join("state.db");
+        let options = Options::default();
+        let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await;
+        let state = state.map_err(|error| failed(&error))?;
+        let log = custody.log();
+        let parts = SignInParts {
+            program: Program::Compliance,
+            state,
+            sealer,
+            charter: CharterFacts::new(move |see| log.read(see)),
+            clock: Arc::new(clock::now),
+            // This matters only after the state was lost. Then nothing else shows that this server has served before.
+            has_served: false,
+        };
+        let sign_in = SignIn::open(&config, self.listen, parts).await;
+        let sign_in = Arc::new(sign_in.map_err(|error| failed(&error))?);
+        // Browsers send a host's cookies to all its ports, so each server would get the other one's sessions.
+        sign_in.site().require_other_host(server).map_err(|error| failed(&error))?;
+        let rates = Arc::new(RateLimits::new(&Limits::default()));
+        Ok(Site {
+            entrance: Entrance { sign_in, rates },
+            custody: custody.clone(),
+            store: Arc::clone(store),
+            ids: Arc::new(Ids::open(data).map_err(|error| failed(&error))?),
+            folder: data.to_owned(),
+            server: server.trim_end_matches('/').into(),
+            name: name.into(),
+        })
+    }
+}
+
+/// Serves until `stop` is true.
+pub(crate) async fn serve(listener: TcpListener, site: Site, stop: watch::Receiver<bool>) {
+    let proxies = site.entrance.sign_in.proxies().to_vec();
+    let (_routes, router) = watch::channel(router(site));
+    let serving = Serving { listener, router, proxies, limits: Limits::default(), tls: None };
+    serving.run(stop).await;
+}

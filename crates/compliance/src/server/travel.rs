@@ -1,0 +1,171 @@
+//! Takes messages of other institutions (Travel Rule Protocol, TRP). The key of its TLS certificate says which
+//! institution sends one. Whoever isn't admitted learns nothing about our clients: every path gets the same answer
+//! after the same time.
+
+use std::{net::SocketAddr, sync::Arc, time::Duration};
+
+use axum::{
+    Json, Router,
+    extract::{ConnectInfo, Request, State},
+    http::{HeaderMap, HeaderValue, Method, StatusCode},
+    middleware,
+    response::{IntoResponse as _, Response},
+};
+use serde_json::json;
+use strongroom_api::{
+    config::Limits,
+    connections::{Certificate, Serving},
+    rest::{RateLimits, limits::time},
+};
+use strongroom_domain::Digest;
+use tokio::{
+    net::TcpListener,
+    sync::{mpsc, watch},
+    time::{Instant, sleep_until},
+};
+use tokio_rustls::TlsAcceptor;
+
+use crate::travel::{Answer, Task, TravelRuleService, VERSION, key_of};
+
+/// The longest message, in bytes.
+const MAX_MESSAGE_BYTES: usize = 256 * 1024;
+/// How long every answer takes. Storing a message takes a part of this, and looking for an unknown path less.
+const ANSWER_TIME: Duration = Duration::from_millis(200);
+/// The number by which a sender knows its message.
+const REQUEST_ID_HEADER: &str = "request-identifier";
+const VERSION_HEADER: &str = "api-version";
+
+struct TravelServer {
+    office: TravelRuleService,
+    rates: RateLimits,
+    /// Wakes the job.
+    tasks: mpsc::UnboundedSender<Task>,
+}
+
+/// Serves until `stop` is true.
+pub async fn serve(
+    listener: TcpListener,
+    office: TravelRuleService,
+    tasks: mpsc::UnboundedSender<Task>,
+    stop: watch::Receiver<bool>,
+) -> Result<(), String> {
+    let limits = Limits::default();
+    let tls = office.post().listening().map_err(|error| error.to_string())?;
+    let server = Arc::new(TravelServer { office, rates: RateLimits::new(&limits), tasks });
+    let in_time = middleware::from_fn_with_state(limits.request_seconds, time);
+    let router = Router::new().fallback(take).layer(in_time).with_state(server);
+    let (_routes, router) = watch::channel(router);
+    let tls = Some(TlsAcceptor::from(tls));
+    Serving { listener, router, proxies: Vec::new(), limits, tls }.run(stop).await;
+    Ok(())
+}
+
+async fn take(
+    State(server): State<Arc<TravelServer>>,
+    ConnectInfo(peer): ConnectInfo<SocketAddr>,
+    request: Request,
+) -> Response {
+    let request_id = request.headers().get(REQUEST_ID_HEADER).cloned();
+    let mut answer = in_equal_time(server.answer(peer, request)).await;
+    let headers = answer.headers_mut();
+    headers.insert(VERSION_HEADER, HeaderValue::from_static(VERSION));
+    if let Some(request_id) = request_id {
+        headers.insert(REQUEST_ID_HEADER, request_id);
+    }
+    answer
+}
+
+/// Returns an answer after [`ANSWER_TIME`], although it is known earlier.
+async fn in_equal_time<T>(answer: impl Future<Output = T>) -> T {
+    let due = Instant::now() + ANSWER_TIME;
+    let answer = answer.await;
+    sleep_until(due).await;
+    answer
+}
+
+/// Returns the number by which the sender knows its message. `None`: the headers lack it, or a version that we know.
+fn request_id(headers: &HeaderMap) -> Option<String> {
+    let version = headers.get(VERSION_HEADER)?.to_str().ok()?;
+    // Minor versions only add fields.
+    if version.split('.').next() != VERSION.split('.').next() {
+        return None;
+    }
+    Some(headers.get(REQUEST_ID_HEADER)?.to_str().ok()?.to_owned())
+}
+
+impl TravelServer {
+    async fn answer(&self, peer: SocketAddr, request: Request) -> Response {
+        let certificate = request.extensions().get::<Certificate>();
+        let Some(tls_key) = certificate.and_then(|Certificate(certificate)| key_of(certificate))
+        else {
+            return StatusCode::UNAUTHORIZED.into_response();
+        };
+        // Anybody can create keys, so only admitted institutions are counted by theirs, and others by their IP address.
+        let counted = if self.office.knows(&tls_key) {
+            self.rates.message(tls_key)
+        } else {
+            self.rates.failed(peer.ip())
+        };
+        if counted.is_err() {
+            return StatusCode::TOO_MANY_REQUESTS.into_response();
+        }
+        if request.method() == Method::GET && request.uri().path() == "/identity" {
+            let institution = self.office.institution();
+            return Json(json!({ "name": institution.name, "lei": institution.lei }))
+                .into_response();
+        }
+        if request.method() != Method::POST {
+            return StatusCode::METHOD_NOT_ALLOWED.into_response();
+        }
+        self.message(tls_key, request).await
+    }
+
+    async fn message(&self, tls_key: Digest, request: Request) -> Response {
+        let Some(request_id) = request_id(request.headers()) else {
+            let reason = format!(
+                "send the headers `{VERSION_HEADER}: {VERSION}` and `{REQUEST_ID_HEADER}`\n"
+            );
+            return (StatusCode::BAD_REQUEST, reason).into_response();
+        };
+        let path = request.uri().path().to_owned();
+        let Ok(body) = axum::body::to_bytes(request.into_body(), MAX_MESSAGE_BYTES).await else {
+            return StatusCode::PAYLOAD_TOO_LARGE.into_response();
+        };
+        match self.office.take(tls_key, &path, &request_id, &body).await {
+            Ok((answer, task)) => {
+                if let Some(task) = task {
+                    // The job finds it within a minute anyway.
+                    let _ = self.tasks.send(task);
+                }
+                match answer {
+                    Answer::Version => Json(json!({ "version": VERSION })).into_response(),
+                    Answer::Taken => StatusCode::NO_CONTENT.into_response(),
+                    Answer::Malformed => {
+                        let reason = "this is no message of the Travel Rule Protocol\n";
+                        (StatusCode::BAD_REQUEST, reason).into_response()
+                    }
+                }
+            }
+            Err(error) => {
+                tracing::warn!(%error, "a message of another institution was not stored");
+                StatusCode::SERVICE_UNAVAILABLE.into_response()
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// By Tokio's clock, which stands still while anybody computes.
+    #[tokio::test(start_paused = true)]
+    async fn every_answer_takes_the_same_time() {
+        let after = ANSWER_TIME.as_millis();
+        for work in [0, 1, 150] {
+            let started = Instant::now();
+            in_equal_time(tokio::time::sleep(Duration::from_millis(work))).await;
+            assert_eq!(started.elapsed().as_millis(), after, "after {work} ms of work");
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! A section of the pages can have its own address (host and port), so that a firewall can separate it. There the
+//! server offers only what the section's pages use, and redirects requests for other pages to their addresses.
+
+use axum::{
+    extract::{MatchedPath, Request, State},
+    http::Method,
+    middleware::Next,
+    response::{IntoResponse as _, Redirect, Response},
+};
+use strongroom_api::{
+    reports::ENDPOINTS,
+    rest::{
+        ServerAddress,
+        operations::{TABLE, of_route},
+        system::nowhere,
+    },
+};
+
+use crate::{PAGES, PageRoute};
+
+/// The operations that every page uses, beside reading what it shows.
+static SHARED_OPERATIONS: [&str; 12] = [
+    "read-health",
+    "open-page",
+    "enrol",
+    "sign-in",
+    "add-passkey",
+    "read-session",
+    "end-session",
+    "step-up",
+    "read-receipt",
+    "read-witness-policy",
+    "read-checkpoint-note",
+    "freeze",
+];
+
+/// The operations that people start on the pages of a section, and others about the same things.
+static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
+    (
+        "Security",
+        &[
+            "propose",
+            "propose-unfreeze",
+            "propose-release-key",
+            "propose-release-signer",
+            "import-visit",
+            "end-sessions",
+            "read-interruptions",
+        ],
+    ),
+    (
+        "Compliance",
+        &[
+            "propose",
+            "propose-clearance",
+            "propose-set-client-status",
+            "propose-admit-counterparty",
+            "propose-accept-list",
+            "propose-withhold",
+            "stop-transfer",
+            "read-reconciliation",
+        ],
+    ),
+];
+
+/// Where people begin after they have signed in.
+pub(crate) fn start(address: &ServerAddress) -> &'static str {
+    if address.section.is_empty() {
+        return "/";
+    }
+    PAGES.iter().find(|page| page.section == address.section).map_or("/", |page| page.path)
+}
+
+/// Whether a section's address offers the operation. Without a section it offers all.
+/// A section's own address offers only what a page of the section needs.
+pub fn offers(section: &str, operation: &str) -> bool {
+    let is_own = |path: &str| PAGES.iter().any(|page| page.section == section && page.path == path);
+    let mut entries = TABLE.iter().filter(|entry| entry.name == operation);
+    let mut actions = SECTION_OPERATIONS.iter().filter(|(name, _)| *name == section);
+    section.is_empty()
+            || SHARED_OPERATIONS.contains(&operation)
+            || entries.any(|entry| entry.routes.iter().any(|(_, path)| is_own(path)))
+            || actions.any(|(_, actions)| actions.contains(&operation))
+            // Its page with exports offers every list.
+            || (section == "Compliance"
+                && ENDPOINTS.iter().any(|list| list.action == operation))
+}
+
+/// Says what happens to a request that this address doesn't serve. `None` if it serves the request.
+fn diversion(
+    address: &ServerAddress,
+    method: &Method,
+    route: &str,
+    path: &str,
+) -> Option<Diversion> {
+    let has_section = |page: &&PageRoute| page.path == route && !page.section.is_empty();
+    match PAGES.iter().find(has_section) {
+        Some(page) if address.serves(page.section) => None,
+        Some(_) if route == "/" => Some(Diversion::MovedTo(start(address).to_owned())),
+        Some(page) => {
+            let origin = address.origins.get(address.serving_section(page.section)).cloned();
+            Some(Diversion::MovedTo(origin.unwrap_or_default() + path))
+        }
+        None if address.section.is_empty() => None,
+        None => {
+            let operation = of_route(method.as_str(), route);
+            let is_offered = operation.is_some_and(|operation| offers(address.section, operation));
+            (!is_offered).then_some(Diversion::NotFound)
+        }
+    }
+}
+
+/// The answer to a request that belongs to another address.
+#[derive(PartialEq, Eq, Debug)]
+enum Diversion {
+    /// Another address has this page.
+    MovedTo(String),
+    /// This address doesn't offer the operation.
+    NotFound,
+}
+
+/// Answers only requests that belong to this address.
+pub async fn serve_own_sections(
+    State(address): State<ServerAddress>,
+    route: MatchedPath,
+    request: Request,
+    next: Next,
+) -> Response {
+    let path = request.uri().path_and_query().map_or("/", |path| path.as_str());
+    match diversion(&address, request.method(), route.as_str(), path) {
+        None => next.run(request).await,
+        Some(Diversion::MovedTo(location)) => Redirect::to(&location).into_response(),
+        Some(Diversion::NotFound) => nowhere(request).await.into_response(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::{collections::BTreeMap, sync::Arc};
+
+    use super::*;
+
+    fn address_of(section: &'static str) -> ServerAddress {
+        let origins = [("", "https://a.example"), ("Security", "https://a.example:8505")];
+        let origins: BTreeMap<_, _> =
+            origins.into_iter().map(|(name, origin)| (name, origin.to_owned())).collect();
+        ServerAddress { section, origins: Arc::new(origins), offers }
+    }
+
+    fn request(address: &ServerAddress, method: &Method, path: &str) -> Option<Diversion> {
+        diversion(address, method, path, path)
+    }
+
+    #[test]
+    fn a_section_with_its_own_address_is_served_only_there() {
+        let to = |location: &str| Some(Diversion::MovedTo(location.to_owned()));
+        let main = address_of("");
+        let security = address_of("Security");
+        let get = |address: &ServerAddress, path: &str| request(address, &Method::GET, path);
+        assert_eq!(get(&main, "/withdrawals"), None);
+        assert_eq!(get(&main, "/api/v1/transactions"), None);
+        assert_eq!(get(&main, "/security"), to("https://a.example:8505/security"));
+        assert_eq!(get(&security, "/security"), None);
+        assert_eq!(get(&security, "/sign-in"), None);
+        assert_eq!(get(&security, "/"), to("/security"));
+        assert_eq!(get(&security, "/withdrawals"), to("https://a.example/withdrawals"));
+        // Without such a configuration, everything is in one place.
+        assert_eq!(get(&ServerAddress::only(offers), "/security"), None);
+    }
+
+    #[test]
+    fn a_sections_own_address_offers_only_what_its_pages_use() {
+        let security = address_of("Security");
+        for (method, path) in [
+            (Method::GET, "/api/v1/alarms"),
+            (Method::POST, "/api/v1/freezes"),
+            (Method::POST, "/api/v1/proposals"),
+            (Method::POST, "/api/v1/visits"),
+            (Method::POST, "/api/v1/session/step-up"),
+        ] {
+            assert_eq!(request(&security, &method, path), None, "{path}");
+        }
+        for (method, path) in [
+            (Method::GET, "/api/v1/accounts"),
+            (Method::POST, "/api/v1/transactions"),
+            (Method::POST, "/api/v1/approvals/{proposal}"),
+            (Method::POST, "/graphql"),
+            (Method::GET, "/metrics"),
+        ] {
+            assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");
+        }
+        assert!(offers("Security", "propose-unfreeze") && !offers("Security", "propose-people"));
+        assert!(offers("", "propose-people"));
+    }
+}

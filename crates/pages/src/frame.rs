@@ -1,0 +1,395 @@
+//! What all pages have in common: head, navigation, security headers and errors.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use axum::{
+    body::to_bytes,
+    extract::{self, FromRequestParts, MatchedPath, Query, Request},
+    http::{HeaderName, HeaderValue, StatusCode, Uri, header, request::Parts},
+    middleware::Next,
+    response::{IntoResponse, Redirect, Response},
+};
+use serde::{Deserialize, de::DeserializeOwned};
+use strongroom_api::{
+    application::Application,
+    caller::Caller,
+    clock,
+    failure::Failure,
+    names::Names,
+    rest::{Problem, ServerAddress, Shared},
+};
+use strongroom_domain::{PersonId, State, Timestamp, Tokens, charter::Role};
+use strongroom_projections::Row;
+
+use crate::{
+    PAGES,
+    escape::{Markup, markup},
+    format::{entry, exact_time, person},
+};
+
+/// A request for a page: the person who sent it, and what every page shows.
+pub(super) struct PageContext {
+    pub(super) application: Application,
+    pub(super) caller: Caller,
+    pub(super) now: Timestamp,
+    pub(super) tokens: Tokens,
+    /// Witnesses have cosigned the log up to this entry.
+    pub(super) cosigned: u64,
+    /// Why the reports lack the log's newest entries, if they do. Then only what the server has in memory can be
+    /// shown.
+    pub(super) behind: Option<String>,
+    /// The ids of all proposals that wait for this person's answer.
+    pub(super) to_answer: BTreeSet<String>,
+    /// Those of `to_answer`, and then other open proposals: at most 100 of each. Empty if the person may not read them,
+    /// or if the reports are behind.
+    pub(super) proposals: Vec<Row>,
+    pub(super) uri: Uri,
+    /// Empty if the person may not read who has which rights.
+    pub(super) names: Names,
+    address: ServerAddress,
+    /// The path in [`PAGES`].
+    path: String,
+}
+
+impl FromRequestParts<Shared> for PageContext {
+    type Rejection = Problem;
+
+    async fn from_request_parts(parts: &mut Parts, shared: &Shared) -> Result<Self, Problem> {
+        let caller = Caller::from_request_parts(parts, shared).await?;
+        let application = shared.application.clone();
+        let authorisation = application.authorisation();
+        let behind = application.missing_entries().await?;
+        let may_read = authorisation.permits(&caller, "read-proposals");
+        let to_answer = if may_read { application.to_answer(&caller) } else { Vec::new() };
+        let proposals = if may_read && behind.is_none() {
+            application.open_proposals(&to_answer).await?
+        } else {
+            Vec::new()
+        };
+        let may_read_names = authorisation.permits(&caller, "read-people");
+        let names = if may_read_names { application.names().await } else { Names::new() };
+        let path = parts.extensions.get::<MatchedPath>();
+        Ok(Self {
+            names,
+            now: clock::now(),
+            tokens: application.bus().read(State::tokens),
+            cosigned: application.checkpoint().map_or(0, |newest| newest.head.size),
+            uri: parts.uri.clone(),
+            address: shared.address.clone(),
+            behind,
+            path: path.map_or_else(String::new, |path| path.as_str().to_owned()),
+            to_answer: to_answer.iter().map(ToString::to_string).collect(),
+            application,
+            caller,
+            proposals,
+        })
+    }
+}
+
+impl PageContext {
+    /// The person's id, as reports have it.
+    pub(super) fn me(&self) -> String {
+        self.caller.person.to_string()
+    }
+
+    /// What the page calls a person: `you`, their name, or the end of their id.
+    pub(super) fn person(&self, id: &str) -> String {
+        if id == self.me() { person(id, id) } else { self.name(id) }
+    }
+
+    fn name(&self, id: &str) -> String {
+        let name = id.parse::<PersonId>().ok().and_then(|id| self.names.get(&id));
+        name.map_or_else(|| person(id, ""), ToString::to_string)
+    }
+
+    /// Whether the person may do this, perhaps after a step-up.
+    pub(super) fn may(&self, operation: &str) -> bool {
+        let allowed = self.application.authorisation().require(&self.caller, operation);
+        matches!(allowed, Ok(()) | Err(Failure::StepUpNeeded))
+    }
+
+    /// Reads the parameters of the URL.
+    pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, Failure> {
+        let query = Query::try_from_uri(&self.uri);
+        let Query(parameters) = query.map_err(|error| Failure::Malformed(error.body_text()))?;
+        Ok(parameters)
+    }
+
+    /// Whether the proposal waits for this person's answer.
+    pub(super) fn waits_for_me(&self, proposal: &Row) -> bool {
+        self.to_answer.contains(proposal.text("proposal"))
+    }
+
+    /// The oldest 100 proposals that wait for this person's answer.
+    pub(super) fn proposals_to_answer(&self) -> Vec<&Row> {
+        self.proposals.iter().filter(|proposal| self.waits_for_me(proposal)).collect()
+    }
+
+    pub(super) fn entry(&self, position: u64) -> Markup {
+        entry(position, self.cosigned)
+    }
+
+    /// Puts a template into the frame.
+    pub(super) fn page(&self, title: impl Into<String>, main: &impl Template) -> Page {
+        let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
+        let head = self.application.log_head().position;
+        let as_of = AsOf { time: exact_time(self.now, self.now), entry: self.entry(head), head };
+        let navigation = Navigation {
+            // What waits for the person, and for anybody.
+            sections: sections(
+                &self.path,
+                &[("Approvals", self.to_answer.len()), ("Security", alarms)],
+                &self.address,
+            ),
+            tabs: tabs(&self.path),
+            person: self.name(&self.me()),
+            is_officer: self.caller.roles.contains(&Role::Officer),
+            as_of: Some(markup(&as_of)),
+            behind: self.behind.clone(),
+        };
+        let title = title.into();
+        Page { title, navigation: Some(navigation), is_narrow: false, main: markup(main) }
+    }
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"{{ time }} UTC {{ entry }} <span role="status" data-entry="{{ head }}"></span>"#
+)]
+struct AsOf {
+    time: Markup,
+    entry: Markup,
+    /// The position of the log's newest entry. The page's script shows a note there when newer ones come.
+    head: u64,
+}
+
+#[derive(Template)]
+#[template(path = "frame.html")]
+pub struct Page {
+    title: String,
+    /// `None` for people who haven't signed in.
+    navigation: Option<Navigation>,
+    is_narrow: bool,
+    main: Markup,
+}
+
+struct Navigation {
+    sections: Vec<Link>,
+    tabs: Vec<Link>,
+    person: String,
+    is_officer: bool,
+    as_of: Option<Markup>,
+    behind: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct Link {
+    name: &'static str,
+    path: &'static str,
+    is_here: bool,
+    /// How much waits for a person there.
+    count: usize,
+}
+
+/// Makes a link for each name, to the first page that has it.
+fn links(pages: impl Iterator<Item = (&'static str, &'static str)>, here: &str) -> Vec<Link> {
+    let mut links: Vec<Link> = Vec::new();
+    for (name, path) in pages.filter(|(name, _)| !name.is_empty()) {
+        if links.iter().all(|link| link.name != name) {
+            links.push(Link { name, path, is_here: name == here, count: 0 });
+        }
+    }
+    links
+}
+
+/// `path` is where the person is, as in [`PAGES`]. A section's own address shows only this section.
+fn sections(path: &str, counts: &[(&str, usize)], address: &ServerAddress) -> Vec<Link> {
+    let here = PAGES.iter().find(|page| page.path == path).map_or("", |page| page.section);
+    let pages =
+        PAGES.iter().filter(|page| address.section.is_empty() || address.serves(page.section));
+    let mut sections = links(pages.map(|page| (page.section, page.path)), here);
+    for link in &mut sections {
+        let count = counts.iter().find(|(section, _)| *section == link.name);
+        link.count = count.map_or(0, |(_, count)| *count);
+    }
+    sections
+}
+
+fn tabs(path: &str) -> Vec<Link> {
+    let Some(here) = PAGES.iter().find(|page| page.path == path) else { return Vec::new() };
+    let pages = PAGES.iter().filter(|page| page.section == here.section);
+    links(pages.map(|page| (page.tab, page.path)), here.tab)
+}
+
+impl Page {
+    /// For people who haven't signed in.
+    pub fn outside(title: &str, main: &impl Template) -> Self {
+        let title = title.to_owned();
+        let main = markup(main);
+        Self { title, navigation: None, is_narrow: true, main }
+    }
+
+    /// A page of the compliance server, which has its own sections.
+    pub fn of_compliance(
+        title: &str,
+        main: &impl Template,
+        section_paths: &[(&'static str, &'static str)],
+        here: &str,
+        me: PersonId,
+    ) -> Self {
+        let navigation = Navigation {
+            sections: links(section_paths.iter().copied(), here),
+            tabs: Vec::new(),
+            person: person(&me.to_string(), ""),
+            is_officer: false,
+            as_of: None,
+            behind: None,
+        };
+        let title = title.to_owned();
+        let main = markup(main);
+        Self { title, navigation: Some(navigation), is_narrow: false, main }
+    }
+
+    /// For texts and forms: at most 46 rem wide.
+    #[must_use]
+    pub fn narrow(self) -> Self {
+        Self { is_narrow: true, ..self }
+    }
+}
+
+impl IntoResponse for Page {
+    fn into_response(self) -> Response {
+        axum::response::Html(markup(&self).0).into_response()
+    }
+}
+
+/// Says what a page may load, and from where.
+const CONTENT_SECURITY_POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; \
+    font-src 'self'; \
+    connect-src 'self'; img-src 'self'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'";
+
+/// Pages can use passkeys, and nothing else of the device.
+const PERMISSIONS_POLICY: &str = "publickey-credentials-get=(self), \
+    publickey-credentials-create=(self), \
+    camera=(), microphone=(), geolocation=(), clipboard-read=(), display-capture=(), usb=(), \
+    serial=(), hid=(), payment=()";
+
+/// The longest problem document that becomes an error page.
+const MAX_PROBLEM_BYTES: usize = 64 * 1024;
+
+/// A problem document (RFC 9457).
+#[derive(Deserialize, Template)]
+#[template(path = "failed.html")]
+struct ProblemText {
+    title: String,
+    detail: String,
+}
+
+/// Whether the path begins like that of a page, so that a wrong path below `/withdrawals/` also gets an error page.
+fn is_page(path: &str) -> bool {
+    fn first_segment(path: &str) -> &str {
+        path.split('/').nth(1).unwrap_or_default()
+    }
+    PAGES.iter().any(|page| first_segment(page.path) == first_segment(path))
+}
+
+/// Adds security headers to pages, and shows errors as pages.
+pub async fn finish_pages(
+    extract::State(address): extract::State<ServerAddress>,
+    request: Request,
+    next: Next,
+) -> Response {
+    let uri = request.uri().clone();
+    let response = next.run(request).await;
+    if is_page(uri.path()) {
+        finish_response(response, &uri, Some(&address)).await
+    } else {
+        response
+    }
+}
+
+/// Adds security headers to a page, or shows an error as one. Without an address it is the compliance server's.
+pub async fn finish_response(
+    response: Response,
+    uri: &Uri,
+    address: Option<&ServerAddress>,
+) -> Response {
+    let mut response = if response.status().is_client_error() || response.status().is_server_error()
+    {
+        error_page(response, uri, address).await
+    } else {
+        response
+    };
+    let headers = response.headers_mut();
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (HeaderName::from_static("permissions-policy"), PERMISSIONS_POLICY),
+        (HeaderName::from_static("cross-origin-opener-policy"), "same-origin"),
+        (HeaderName::from_static("cross-origin-resource-policy"), "same-origin"),
+        (header::X_FRAME_OPTIONS, "DENY"),
+    ] {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+/// Sends people who haven't signed in to `/sign-in`, whose script then returns them to `uri`.
+async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddress>) -> Response {
+    let status = response.status();
+    if status == StatusCode::UNAUTHORIZED {
+        let to = uri.path_and_query().map_or("/", |wanted| wanted.as_str());
+        return Redirect::to(&format!("/sign-in?to={to}")).into_response();
+    }
+    // Everybody begins at `/`, which shows funds. Administrators can't see these, so they begin elsewhere.
+    if status == StatusCode::FORBIDDEN && uri.path() == "/" {
+        return Redirect::to("/security").into_response();
+    }
+    let body = to_bytes(response.into_body(), MAX_PROBLEM_BYTES).await.unwrap_or_default();
+    let mut problem = serde_json::from_slice::<ProblemText>(&body).unwrap_or_else(|_| {
+        ProblemText { title: "This page can't be shown".to_owned(), detail: status.to_string() }
+    });
+    if status == StatusCode::FORBIDDEN {
+        "No access".clone_into(&mut problem.title);
+    }
+    let navigation = address.map(|address| Navigation {
+        sections: sections("", &[], address),
+        tabs: Vec::new(),
+        person: "Your keys".to_owned(),
+        is_officer: false,
+        as_of: None,
+        behind: None,
+    });
+    let title = problem.title.clone();
+    let main = markup(&problem);
+    (status, Page { title, navigation, is_narrow: true, main }).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_navigation_says_where_one_is() {
+        let names = |links: &[Link]| -> Vec<_> {
+            links.iter().filter(|link| link.is_here).map(|link| link.name).collect()
+        };
+        let counts = [("Approvals", 3)];
+        let sections = sections("/withdrawals/{id}", &counts, &ServerAddress::only(crate::offers));
+        assert_eq!(names(&sections), ["Custody"]);
+        assert_eq!(names(&tabs("/withdrawals/{id}")), ["Withdrawals"]);
+        let approvals = sections.iter().find(|link| link.name == "Approvals").unwrap();
+        assert_eq!((approvals.path, approvals.count), ("/approvals", 3));
+    }
+
+    #[test]
+    fn a_problem_is_shown_as_text() {
+        let problem =
+            ProblemText { title: "<b>".to_owned(), detail: "<script>\u{202e}".to_owned() };
+        let page = Page::outside(&problem.title, &problem);
+        let page = markup(&page).0;
+        assert!(page.contains("&lt;script&gt;\u{fffd}"), "{page}");
+        assert!(!page.contains("<b>") && !page.contains('\u{202e}'), "{page}");
+    }
+}

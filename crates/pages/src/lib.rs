@@ -1,0 +1,128 @@
+//! The custody server's web pages. They read the same data as the API, show the text that people sign, and decide
+//! nothing. The compliance server's pages use the same [`frame`] and [`assets`].
+//!
+//! # Example
+//!
+//! ```
+//! assert!(strongroom_pages::paths().any(|path| path == "/withdrawals/{id}"));
+//! ```
+//!
+//! # Where to start
+//!
+//! To add a page, write a template in `templates/`, and a function that returns it in the frame, as `deposits.rs`
+//! does. List it in `PAGES`, and its path beside its operation in `api/src/rest/operations.rs`.
+//!
+//! - [`frame`]: what all pages share, and how an error becomes a page.
+//! - [`escape`]: why no label can become markup.
+//! - [`format`](mod@format): amounts, times and ids for people.
+
+mod address;
+mod approvals;
+pub mod assets;
+mod chart;
+mod clearances;
+mod clients;
+mod compliance;
+mod day;
+mod decisions;
+mod deposits;
+mod drills;
+pub mod escape;
+mod exports;
+pub mod format;
+pub mod frame;
+mod freezes;
+mod limits;
+mod list;
+mod new_withdrawal;
+mod overview;
+mod queue;
+mod receipts;
+mod refusals;
+mod regulator;
+mod reserves;
+mod search;
+mod security;
+pub mod sign_in;
+mod sign_ins;
+mod statement;
+mod visits;
+mod wallets;
+mod withdrawal;
+mod withdrawals;
+mod worth;
+
+pub use address::{offers, serve_own_sections};
+pub use decisions::open_payment;
+pub use frame::finish_pages;
+
+use axum::{
+    Router,
+    routing::{MethodRouter, get},
+};
+use strongroom_api::rest::Shared;
+
+struct PageRoute {
+    /// Its section's name in the main navigation. Empty if the navigation doesn't have the page.
+    section: &'static str,
+    /// Its tab's name in the section's navigation. The tab links to the first page with this name.
+    tab: &'static str,
+    path: &'static str,
+    handler: fn() -> MethodRouter<Shared>,
+}
+
+const fn page(
+    section: &'static str,
+    tab: &'static str,
+    path: &'static str,
+    handler: fn() -> MethodRouter<Shared>,
+) -> PageRoute {
+    PageRoute { section, tab, path, handler }
+}
+
+/// All pages, in the order of the navigation.
+static PAGES: &[PageRoute] = &[
+    page("Custody", "Overview", "/", || get(overview::page)),
+    page("Custody", "Withdrawals", "/withdrawals", || get(withdrawals::page)),
+    page("Custody", "Withdrawals", "/withdrawals/new", || get(new_withdrawal::page)),
+    page("Custody", "Withdrawals", "/withdrawals/{id}", || get(withdrawal::page)),
+    page("Custody", "Deposits", "/deposits", || get(deposits::page)),
+    page("Custody", "Clients", "/clients", || get(clients::list)),
+    page("Custody", "Clients", "/clients/{id}", || get(clients::client)),
+    page("Custody", "Wallets", "/wallets", || get(wallets::list)),
+    page("Custody", "Wallets", "/wallets/{id}", || get(wallets::wallet)),
+    page("Custody", "Search", "/search", || get(search::page)),
+    page("Approvals", "Pending", "/approvals", || get(approvals::list)),
+    page("Approvals", "Pending", "/approvals/{proposal}", || get(approvals::proposal)),
+    page("Approvals", "Time locks", "/queue", || get(queue::page)),
+    page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),
+    page("Security", "Overview", "/security", || get(security::page)),
+    page("Security", "Refusals", "/security/refusals", || get(refusals::page)),
+    page("Security", "Freezes", "/security/freezes", || get(freezes::page)),
+    page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),
+    page("Security", "Visits", "/security/visits", || get(visits::page)),
+    page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
+    page("Compliance", "Overview", "/compliance", || get(compliance::page)),
+    page("Compliance", "Overview", "/compliance/controls/{id}", || get(compliance::control)),
+    page("Compliance", "Clearances", "/compliance/clearances", || get(clearances::page)),
+    page("Compliance", "Clearances", "/compliance/clearances/new", || get(decisions::clearance)),
+    page("Compliance", "Clearances", "/compliance/standings/new", || get(decisions::standing)),
+    page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
+    page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),
+    page("Compliance", "For regulators", "/compliance/report", || get(regulator::page)),
+    // All sections link to entries of the log.
+    page("", "", "/receipts", || get(receipts::files)),
+    page("", "", "/receipts/{position}", || get(receipts::entry)),
+    page("", "", "/sign-in", || get(sign_in::sign_in)),
+    page("", "", "/enrol", || get(sign_in::enrol)),
+    page("", "", "/static/{name}", || get(assets::serve)),
+];
+
+/// The paths of all pages, written as in axum, for tests that look at each.
+pub fn paths() -> impl Iterator<Item = &'static str> {
+    PAGES.iter().map(|page| page.path).filter(|path| !path.starts_with("/static/"))
+}
+
+pub fn routes() -> Router<Shared> {
+    PAGES.iter().fold(Router::new(), |router, page| router.route(page.path, (page.handler)()))
+}

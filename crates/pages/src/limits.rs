@@ -1,0 +1,167 @@
+//! Shows how much of the policy's limits over time is used.
+
+use std::cmp::Reverse;
+
+use askama::Template;
+use strongroom_api::{application::views::LimitUsed, failure::Failure};
+use strongroom_domain::{Amount, Asset, ClientId, Tokens};
+
+use crate::{
+    escape::{Markup, markup},
+    format::{amount, count, duration, short_id, thousandths, words},
+    frame::PageContext,
+};
+
+#[derive(Template)]
+#[template(path = "limits.html")]
+struct Limits {
+    lines: Vec<Line>,
+    left_out: usize,
+}
+
+struct Line {
+    rule: String,
+    /// Whose transfers count together.
+    whose: String,
+    window: String,
+    used: Markup,
+    most: Markup,
+    /// Whether more is used, because some transfers have no price.
+    is_incomplete: bool,
+    /// The used part of the limit. In thousandths.
+    share: u128,
+}
+
+impl Limits {
+    /// Puts those first at which a person should look, because a page doesn't show all.
+    fn new(mut lines: Vec<Line>) -> Self {
+        lines.sort_by_key(|line| Reverse((line.is_near(), line.share)));
+        let left_out = lines.len().saturating_sub(MAX_LINES);
+        lines.truncate(MAX_LINES);
+        Self { lines, left_out }
+    }
+}
+
+/// The most limits that a page shows.
+const MAX_LINES: usize = 10;
+/// The used part of a limit from which on a person should look at it. In thousandths.
+const NEARLY_FULL: u128 = 900;
+/// Decimal places of a currency.
+const CURRENCY_DECIMALS: u8 = 2;
+
+impl Line {
+    fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, Failure> {
+        let counted_id = limit.subject.as_deref().unwrap_or_default();
+        let whose = match (limit.per.as_str(), &limit.label) {
+            ("all", _) => "All withdrawals".to_owned(),
+            ("initiator", _) => format!("Requested by {}", context.person(counted_id)),
+            (_, Some(label)) => label.clone(),
+            (per, None) => format!("{} …{}", words(per), short_id(counted_id)),
+        };
+        Self::read(&context.tokens, limit, whose)
+    }
+
+    fn read(tokens: &Tokens, limit: &LimitUsed, whose: String) -> Result<Self, Failure> {
+        let damaged =
+            |_| Failure::Corrupt(format!("the use of the limit {} is damaged", limit.rule));
+        let used: Amount = limit.used.parse().map_err(damaged)?;
+        let most: Amount = limit.most.parse().map_err(damaged)?;
+        let shown = |value| quantity(tokens, value, &limit.unit);
+        Ok(Self {
+            rule: limit.rule.clone(),
+            whose,
+            window: duration(limit.window_s),
+            used: shown(used),
+            most: shown(most),
+            is_incomplete: limit.is_incomplete,
+            share: thousandths(used, most),
+        })
+    }
+
+    fn percent(&self) -> u128 {
+        self.share.div_euclid(10)
+    }
+
+    fn is_near(&self) -> bool {
+        self.is_incomplete || self.share >= NEARLY_FULL
+    }
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = "{{ value }} <span class=\"u\">{{ currency }}</span>")]
+struct Money {
+    value: String,
+    currency: String,
+}
+
+/// The unit is an asset, a currency or `transfers`.
+fn quantity(tokens: &Tokens, value: Amount, unit: &str) -> Markup {
+    if let Ok(asset) = unit.parse::<Asset>() {
+        return amount(tokens, value, asset);
+    }
+    if unit == "transfers" {
+        return count(u64::try_from(value.units()).unwrap_or(u64::MAX));
+    }
+    markup(&Money { value: value.with_decimals(CURRENCY_DECIMALS), currency: unit.to_uppercase() })
+}
+
+/// The limits at which a person should look first. `None` if the policy has no limits, or if the person may not read
+/// them.
+pub(super) fn limits(
+    context: &PageContext,
+    client: Option<ClientId>,
+) -> Result<Option<Markup>, Failure> {
+    if !context.may("read-limits") {
+        return Ok(None);
+    }
+    let mut used_limits = context.application.limits_used(client)?;
+    if let Some(client) = client.map(|client| client.to_string()) {
+        used_limits.retain(|limit| limit.subject.as_ref() == Some(&client));
+    }
+    let lines = used_limits.iter().map(|limit| Line::new(context, limit));
+    let lines = lines.collect::<Result<Vec<_>, _>>()?;
+    Ok((!lines.is_empty()).then(|| markup(&Limits::new(lines))))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn line(unit: &str, used: &str, is_incomplete: bool) -> Line {
+        let limit = LimitUsed {
+            rule: "a-day".to_owned(),
+            window_s: 86_400,
+            per: "all".to_owned(),
+            subject: None,
+            label: None,
+            used: used.to_owned(),
+            most: "1000".to_owned(),
+            unit: unit.to_owned(),
+            is_incomplete,
+        };
+        Line::read(&Tokens::default(), &limit, "<b>".to_owned()).unwrap()
+    }
+
+    #[test]
+    fn limits_that_may_be_full_are_shown_first() {
+        let mut lines: Vec<_> = (0..MAX_LINES).map(|_| line("eur", "500", false)).collect();
+        lines.push(line("eur", "0", true));
+        let shown = Limits::new(lines);
+        assert!(shown.lines[0].is_incomplete);
+        assert_eq!((shown.lines.len(), shown.left_out), (MAX_LINES, 1));
+    }
+
+    #[test]
+    fn a_limit_says_what_is_used_of_it_and_warns_when_it_is_nearly_full() {
+        let shown = |unit: &str, used: &str, is_incomplete| {
+            markup(&Limits::new(vec![line(unit, used, is_incomplete)])).0
+        };
+        let half = shown("transfers", "500", false);
+        assert!(half.contains("width=\"50%\"") && !half.contains("near"), "{half}");
+        assert!(half.contains("&lt;b&gt;") && half.contains("1 d 0 h"), "{half}");
+        let nearly = shown("eur", "950", false);
+        assert!(nearly.contains("near") && nearly.contains("9.50"), "{nearly}");
+        let unknown = shown("eur", "0", true);
+        assert!(unknown.contains("at least"), "{unknown}");
+    }
+}

@@ -1,0 +1,52 @@
+//! `/receipts/{position}`: what an entry of the log says, and the proof that the log contains it. `/receipts` checks
+//! receipts from files.
+
+use askama::Template;
+use strongroom_api::{
+    application::{Paging, views::LogEntry},
+    failure::Failure,
+    rest::{Id, Problem},
+};
+
+use crate::{
+    escape::Markup,
+    format::exact_time,
+    frame::{Page, PageContext},
+};
+
+#[derive(Template)]
+#[template(path = "receipts.html")]
+struct Receipts {
+    /// `None`: the person chooses a file.
+    entry: Option<Entry>,
+}
+
+struct Entry {
+    position: u64,
+    is_cosigned: bool,
+    time: Markup,
+    /// The command and its events, in JSON.
+    content: String,
+}
+
+pub(super) async fn files(context: PageContext) -> Page {
+    context.page("Receipts", &Receipts { entry: None })
+}
+
+pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result<Page, Problem> {
+    let missing = || Failure::NotFound { what: "entry", id: position.to_string() };
+    let after = position.checked_sub(1).ok_or_else(missing)?;
+    let paging = Paging { limit: Some(1), after: Some(after), newest_first: None };
+    let log_entry = context.application.events(paging, None).await?.items.into_iter().next();
+    let LogEntry { time, payload, .. } = log_entry.ok_or_else(missing)?;
+    let pretty_json = serde_json::from_str::<serde_json::Value>(&payload);
+    let pretty_json =
+        pretty_json.and_then(|pretty_json| serde_json::to_string_pretty(&pretty_json));
+    let entry = Entry {
+        position,
+        is_cosigned: position <= context.cosigned,
+        time: exact_time(time.parse().unwrap_or_default(), context.now),
+        content: pretty_json.unwrap_or(payload),
+    };
+    Ok(context.page("Log entry", &Receipts { entry: Some(entry) }))
+}

@@ -1,0 +1,78 @@
+//! `/search`: finds things by their id, address or label.
+
+use askama::Template;
+use serde::Deserialize;
+use strongroom_api::{
+    application::{LookFor, views::SearchResult},
+    rest::{Problem, encoded},
+};
+
+use crate::{
+    escape::Markup,
+    format::{name, words},
+    frame::{Page, PageContext},
+};
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct SearchQuery {
+    text: String,
+}
+
+#[derive(Template)]
+#[template(path = "search.html")]
+struct Search {
+    text: String,
+    results: Vec<ResultLine>,
+}
+
+struct ResultLine {
+    kind: String,
+    name: Markup,
+    id: String,
+    /// The page about it. Empty if there is none.
+    link: String,
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let SearchQuery { text } = context.query()?;
+    let results =
+        context.application.search(&context.caller, &LookFor { text: text.clone() }).await?;
+    let results = results.into_iter().map(ResultLine::new).collect();
+    Ok(context.page("Search", &Search { text, results }))
+}
+
+impl ResultLine {
+    fn new(result: SearchResult) -> Self {
+        let SearchResult { kind, id, label } = result;
+        let page = match kind.as_str() {
+            "transaction" => "/withdrawals/",
+            "proposal" => "/approvals/",
+            "client" => "/clients/",
+            "wallet" => "/wallets/",
+            "account" => "/deposits?account=",
+            "destination" => "/withdrawals?destination=",
+            _ => "",
+        };
+        let link = if page.is_empty() { String::new() } else { format!("{page}{}", encoded(&id)) };
+        let kind = if kind == "transaction" { "Withdrawal".to_owned() } else { words(&kind) };
+        Self { kind, name: name(&label.unwrap_or_default(), &id), id, link }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_is_found_leads_to_its_page() {
+        let link = |kind: &str, id: &str| {
+            let kind = kind.to_owned();
+            let id = id.to_owned();
+            ResultLine::new(SearchResult { kind, id, label: None }).link
+        };
+        assert_eq!(link("wallet", "0193"), "/wallets/0193");
+        assert_eq!(link("destination", "a:b&c"), "/withdrawals?destination=a%3Ab%26c");
+        assert_eq!(link("key", "0193"), "");
+    }
+}

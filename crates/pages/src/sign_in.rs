@@ -1,0 +1,76 @@
+//! Signing in, enrolling, and a person's own keys.
+
+use askama::Template;
+use axum::extract::State;
+use strongroom_api::{access::Method, rest::Shared, sign_in::CurrentSession};
+use strongroom_domain::{approval_key::ApprovalKey, charter::Role};
+
+use crate::address;
+use crate::frame::{Page, PageContext};
+
+#[derive(Template)]
+#[template(path = "sign-in.html")]
+pub struct SignIn {
+    /// Where people begin.
+    pub start: &'static str,
+}
+
+pub(super) async fn sign_in(State(shared): State<Shared>) -> Page {
+    Page::outside("Sign in", &SignIn { start: address::start(&shared.address) })
+}
+
+#[derive(Template)]
+#[template(path = "enrol.html")]
+pub struct Enrol {
+    /// Where people begin.
+    start: &'static str,
+    /// Whether the person has signed in with their invitation already.
+    is_guest: bool,
+    /// Whether the person can read something before they have a passkey.
+    can_look: bool,
+}
+
+impl Enrol {
+    pub const fn new(start: &'static str) -> Self {
+        Self { start, is_guest: false, can_look: false }
+    }
+}
+
+pub(super) async fn enrol(State(shared): State<Shared>) -> Page {
+    let start = address::start(&shared.address);
+    Page::outside("Enrol", &Enrol { can_look: true, ..Enrol::new(start) })
+}
+
+#[derive(Template)]
+#[template(path = "keys.html")]
+struct OwnKeys {
+    person: String,
+    keys: Vec<ApprovalKey>,
+    /// The person's passkeys as JSON, so that a device doesn't create a second one.
+    passkeys: String,
+    /// Whether the charter can have an approval key of this person.
+    can_sign: bool,
+    /// Whether the person may propose their new key. Otherwise somebody else must.
+    can_propose: bool,
+}
+
+pub(super) async fn keys(
+    State(shared): State<Shared>,
+    current: CurrentSession,
+    context: PageContext,
+) -> Page {
+    if current.session.method == Method::Invitation {
+        let enrol = Enrol { is_guest: true, ..Enrol::new(address::start(&shared.address)) };
+        return context.page("Create your passkey", &enrol).narrow();
+    }
+    let application = &context.application;
+    let caller = &context.caller;
+    let keys = OwnKeys {
+        person: context.me(),
+        keys: application.approval_keys(caller),
+        passkeys: serde_json::to_string(&application.passkeys_to_use(caller)).unwrap_or_default(),
+        can_sign: [Role::Approver, Role::Compliance].iter().any(|role| caller.roles.contains(role)),
+        can_propose: context.may("propose-people"),
+    };
+    context.page("Your keys", &keys).narrow()
+}

@@ -1,0 +1,215 @@
+//! The addresses on which the server listens, and the routes of each. The first one serves everything, except sections
+//! of the web pages that have an address of their own.
+
+use std::{iter::once, net::SocketAddr, sync::Arc, time::Duration};
+
+use async_graphql::dynamic::SchemaError;
+use axum::{Router, extract::DefaultBodyLimit, middleware, routing::get};
+use strongroom_api::{
+    application::Application,
+    config::{Config, Limits},
+    connections::Serving,
+    failure::Failure,
+    graphql::{self, Graph},
+    rest::{self, Problem, ServerAddress, Shared},
+    sign_in::SignIn,
+};
+use strongroom_store::Position;
+use tokio::{net::TcpListener, sync::watch, task::JoinHandle};
+
+use crate::ServeError;
+
+/// How long requests can continue when the server stops.
+const FINISH_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// All addresses on which the server listens.
+pub(super) struct ListeningAddresses {
+    /// For everything that has no address of its own.
+    main: ListeningAddress,
+    sections: Vec<Section>,
+    /// Connections end if this is true or dropped.
+    stop: watch::Sender<bool>,
+}
+
+/// A section of the web pages with an address of its own.
+struct Section {
+    /// Its name in the navigation.
+    name: &'static str,
+    /// As configured.
+    origin: Option<String>,
+    listening: ListeningAddress,
+}
+
+struct ListeningAddress {
+    address: SocketAddr,
+    /// What it serves. This changes once the server has read its log.
+    routes: watch::Sender<Router>,
+    serving: JoinHandle<()>,
+}
+
+impl ListeningAddress {
+    async fn listen(
+        address: SocketAddr,
+        config: &Config,
+        routes: Router,
+        stopping: watch::Receiver<bool>,
+    ) -> Result<Self, ServeError> {
+        let listener = TcpListener::bind(address).await;
+        let listener = listener.map_err(|source| ServeError::Listen { address, source })?;
+        let address = listener.local_addr().map_err(ServeError::Socket)?;
+        if !address.ip().is_loopback() {
+            tracing::warn!(%address, "tokens aren't encrypted on the network: put a proxy with TLS in front");
+        }
+        let (routes, current_routes) = watch::channel(routes);
+        let proxies = config.sign_in.trusted_proxies.clone().unwrap_or_default();
+        let limits = config.limits.clone();
+        let serving = Serving { listener, router: current_routes, proxies, limits, tls: None };
+        Ok(Self { address, routes, serving: tokio::spawn(serving.run(stopping)) })
+    }
+}
+
+impl ListeningAddresses {
+    /// Listens at all addresses. Each has these routes until [`Self::open`].
+    pub(super) async fn listen(config: &Config, routes: &Router) -> Result<Self, ServeError> {
+        let (stop, stopping) = watch::channel(false);
+        let listen =
+            |address| ListeningAddress::listen(address, config, routes.clone(), stopping.clone());
+        let main = listen(config.listen).await?;
+        let mut sections = Vec::new();
+        let pages = &config.pages;
+        for (name, section) in [("Security", &pages.security), ("Compliance", &pages.compliance)] {
+            let Some(section) = section else { continue };
+            let origin = section.origin.clone();
+            let listening = listen(section.listen).await?;
+            sections.push(Section { name, origin, listening });
+        }
+        Ok(Self { main, sections, stop })
+    }
+
+    /// The address of everything that has none of its own.
+    pub(super) const fn address(&self) -> SocketAddr {
+        self.main.address
+    }
+
+    /// Replaces the routes of all addresses by the complete ones, once the server has read its log.
+    pub(super) fn open(
+        &self,
+        application: Application,
+        sign_in: Arc<SignIn>,
+        config: &Config,
+    ) -> Result<(), ServeError> {
+        let mut sections = Vec::new();
+        for Section { name, origin, listening } in &self.sections {
+            let sign_in = sign_in.at_other_address(origin.as_deref(), listening.address)?;
+            let origin = sign_in.site().origin();
+            tracing::info!(address = %listening.address, origin, "serving only {name}");
+            sections.push((*name, &listening.routes, sign_in));
+        }
+        // Pages link to sections at other addresses, so each address knows the origins of all.
+        let others = sections.iter().map(|(name, _, sign_in)| (*name, sign_in));
+        let origins = once(("", &*sign_in)).chain(others);
+        let origins = origins.map(|(name, sign_in)| (name, sign_in.site().origin().to_owned()));
+        let address = ServerAddress {
+            origins: Arc::new(origins.collect()),
+            ..ServerAddress::only(strongroom_pages::offers)
+        };
+        let shared = Shared::new(application, sign_in, address, &config.limits);
+        let graph = graph(&shared, &config.limits)?;
+        let router = |shared| router(shared, graph.clone(), &config.limits);
+        for (section, routes, sign_in) in sections {
+            let address = ServerAddress { section, ..shared.address.clone() };
+            let shared = Shared { sign_in: Arc::new(sign_in), address, ..shared.clone() };
+            drop(routes.send_replace(router(shared)));
+        }
+        drop(self.main.routes.send_replace(router(shared)));
+        Ok(())
+    }
+
+    /// Stops listening, and lets open requests finish.
+    pub(super) async fn close(self) {
+        let Self { main, sections, stop } = self;
+        stop.send_replace(true);
+        let finished = async {
+            for listening in sections.into_iter().map(|section| section.listening).chain([main]) {
+                let _ = listening.serving.await;
+            }
+        };
+        // Subscriptions never end by themselves, so they are cut off.
+        if tokio::time::timeout(FINISH_TIMEOUT, finished).await.is_err() {
+            tracing::warn!("some requests were cut off");
+        }
+    }
+}
+
+/// What a server answers that still reads its log: `/healthz` says that it runs, and everything else how
+/// far it is.
+pub(super) fn starting(head: Position, progress: watch::Receiver<Position>) -> Router {
+    let wait = move || {
+        let reason =
+            format!("the server is starting: it has read {} of {head} entries", *progress.borrow());
+        async move { Problem(Failure::Unavailable(reason)) }
+    };
+    Router::new().route("/healthz", get(rest::system::healthz)).fallback(wait)
+}
+
+fn graph(shared: &Shared, limits: &Limits) -> Result<Graph, SchemaError> {
+    // GraphQL's fields call these routes. The caller and the length of the body were checked before.
+    let fields = rest::api()
+        .route_layer(middleware::from_fn_with_state(
+            shared.clone(),
+            rest::authentication::check_caller,
+        ))
+        .layer(DefaultBodyLimit::disable())
+        .with_state(shared.clone());
+    graphql::graph(shared, limits, &fields)
+}
+
+/// Connects all routes with the checks that each request passes.
+fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
+    let queries = get(graphql::subscribe).post(graphql::query).with_state(graph);
+    rest::api()
+        .merge(strongroom_pages::routes())
+        .route("/graphql", queries)
+        // The last layer sees a request first.
+        .route_layer(middleware::from_fn_with_state(shared.clone(), rest::authentication::check))
+        .route_layer(middleware::from_fn_with_state(
+            shared.address.clone(),
+            strongroom_pages::serve_own_sections,
+        ))
+        .fallback(rest::system::nowhere)
+        .method_not_allowed_fallback(rest::system::not_this_method)
+        .layer(DefaultBodyLimit::max(limits.body_bytes))
+        .layer(middleware::from_fn_with_state(limits.request_seconds, rest::limits::time))
+        .layer(middleware::from_fn_with_state(
+            shared.address.clone(),
+            strongroom_pages::finish_pages,
+        ))
+        .layer(middleware::from_fn_with_state(shared.clone(), rest::system::headers))
+        .with_state(shared)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::{body::Body, extract::Request};
+    use tower::ServiceExt as _;
+
+    #[tokio::test]
+    async fn a_server_that_reads_its_log_says_how_far_it_is() {
+        let (reached, progress) = watch::channel(Position::START);
+        let router = starting(Position::new(9).unwrap(), progress);
+        reached.send_replace(Position::new(4).unwrap());
+        for (path, status, text) in [
+            ("/healthz", 200, "ok"),
+            ("/readyz", 503, "it has read 4 of 9 entries"),
+            ("/api/v1/wallets", 503, "it has read 4 of 9 entries"),
+        ] {
+            let request = Request::get(path).body(Body::empty()).unwrap();
+            let response = router.clone().oneshot(request).await.unwrap();
+            assert_eq!(response.status().as_u16(), status, "{path}");
+            let body = axum::body::to_bytes(response.into_body(), 10_000).await.unwrap();
+            let body = String::from_utf8(body.to_vec()).unwrap();
+            assert!(body.contains(text), "{path}: {body}");
+        }
+    }
+}

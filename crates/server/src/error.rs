@@ -1,0 +1,71 @@
+//! Why the server doesn't start, or stops.
+
+use std::{io, net::SocketAddr, path::PathBuf};
+
+use strongroom_api::{
+    sign_in::SignInError,
+    state::StateError,
+    webhooks::{EndpointError, OutboxError},
+};
+use strongroom_commands::{bus::LoadError, checkpoints::KeptError, signers::TlsError};
+use strongroom_domain::Network;
+use strongroom_projections::RunError;
+use strongroom_secrets::SecretFileError;
+
+use crate::data_directory::DataError;
+
+#[derive(Debug, thiserror::Error)]
+pub enum ServeError {
+    #[error(transparent)]
+    Data(#[from] DataError),
+    #[error(transparent)]
+    Secret(#[from] SecretFileError),
+    #[error("can't open the log: {0}")]
+    OpenLog(#[from] strongroom_store::OpenError),
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    #[error(transparent)]
+    State(#[from] StateError),
+    #[error("can't read the newest checkpoint: {0}")]
+    CheckpointFile(String),
+    #[error(transparent)]
+    Kept(#[from] KeptError),
+    #[error("[[witnesses]] {name}: {reason}")]
+    Witness { name: String, reason: String },
+    #[error("[prices]: {reason}")]
+    Prices { reason: String },
+    #[error("[controls]: {0}")]
+    Controls(String),
+    #[error("this log has no charter yet: create it with `strongroom charter found`")]
+    NoCharter,
+    #[error(transparent)]
+    OpenReadModel(#[from] strongroom_projections::OpenError),
+    #[error(transparent)]
+    ReadModel(#[from] RunError),
+    #[error(transparent)]
+    Webhook(#[from] EndpointError),
+    #[error(transparent)]
+    Outbox(#[from] OutboxError),
+    /// A bug, because the schema is generated from the OpenAPI document.
+    #[error("the GraphQL schema is wrong: {0}")]
+    GraphQl(#[from] async_graphql::dynamic::SchemaError),
+    #[error(transparent)]
+    SignIn(#[from] SignInError),
+    #[error("can't read the signer's certificate {}: {source}", path.display())]
+    Certificate { path: PathBuf, source: io::Error },
+    #[error(transparent)]
+    Tls(#[from] TlsError),
+    #[error("[[nodes]] {network}: {reason}")]
+    Node { network: Network, reason: String },
+    #[error("can't listen on {address}: {source}")]
+    Listen { address: SocketAddr, source: io::Error },
+    #[error("the listening socket failed: {0}")]
+    Socket(io::Error),
+    #[error("can't wait for SIGTERM and SIGINT: {0}")]
+    Signals(io::Error),
+    /// Something is corrupt. A restart reads the log again.
+    #[error(
+        "stopped: {0}. Start the server again. If it stops again, verify the log with strongroom-replay"
+    )]
+    Stopped(String),
+}

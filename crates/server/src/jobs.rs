@@ -1,0 +1,248 @@
+//! Starts the background jobs. To add one, start it here.
+
+use std::{fs, path::Path, sync::Arc, time::Duration};
+
+use rustls::{
+    ClientConfig,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
+};
+use strongroom_api::{
+    config::{Config, NodeConfig, Pace},
+    controls::Controls,
+    webhooks::{Announcement, Webhooks},
+};
+use strongroom_commands::{
+    Bus, ChainNodes,
+    ceremony::Ceremonies,
+    checkpoints::{Board, Checkpoints},
+    clearances::Clearances,
+    deadlines::{Pending, SendReminder},
+    deposits::{Blocks, CursorFolder},
+    moves::Moves,
+    proof::Proofs,
+    reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
+    reserves::{Comparisons, Epochs},
+    shortfalls::Shortfalls,
+    signers::{ClientIdentity, Limits, SignerEndpoint, SignerHealth, Signers},
+    transfer::{self, Transfers},
+    worker::{StepError, Worker},
+};
+use strongroom_node_clients::{Credentials, Endpoint};
+use strongroom_projections::Projections;
+use strongroom_store::BoxFuture;
+
+use crate::{
+    ServeError,
+    checkpoints::{self, Publishing},
+    data_directory::TlsIdentity,
+    prices,
+};
+
+/// What requests need of the background jobs.
+pub(super) struct Running {
+    pub(super) signers: Signers,
+    pub(super) checkpoints: Checkpoints,
+    pub(super) nodes: Arc<ChainNodes>,
+    /// `None`: reconciliation isn't configured.
+    pub(super) last_comparison: Option<LastComparison>,
+    /// `None`: no controls are configured.
+    pub(super) controls: Option<Controls>,
+}
+
+pub(super) fn start(
+    config: &Config,
+    bus: &Bus,
+    projections: &Projections,
+    tls: &TlsIdentity,
+    publishing: Publishing,
+    worker: &mut Worker,
+) -> Result<Running, ServeError> {
+    let mut nodes = nodes(&config.nodes, tls)?;
+    nodes.fees_for = Duration::from_millis(config.pace.fees_for_ms);
+    let nodes = Arc::new(nodes);
+    // Signers are witnesses, so the checkpoints need them.
+    let signers = signers(config, bus, tls, &publishing.board)?;
+    let keys = Arc::clone(&publishing.keys);
+    let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
+    // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
+    // where one uses another.
+    worker.start(Blocks {
+        bus: bus.clone(),
+        nodes: Arc::clone(&nodes),
+        cursors: Arc::new(CursorFolder::new(config.data.clone())),
+        birth_heights: config.nodes.iter().map(|node| (node.network, node.birth_height)).collect(),
+        interval: Duration::from_millis(config.pace.look_every_ms.max(1)),
+        worker: worker.handle(),
+    });
+    worker.start(SignerHealth(signers.clone()));
+    worker.start(Clearances(bus.clone()));
+    worker.start(Shortfalls(bus.clone()));
+    let settings = transfer_settings(&config.pace);
+    worker.start(Moves { bus: bus.clone(), nodes: Arc::clone(&nodes) });
+    worker.start(Ceremonies {
+        bus: bus.clone(),
+        signers: signers.clone(),
+        checkpoints: checkpoints.clone(),
+        holder_timeout: Duration::from_millis(config.pace.change_patience_ms),
+    });
+    let proofs =
+        Proofs { bus: bus.clone(), signers: signers.clone(), checkpoints: checkpoints.clone() };
+    worker.start(proofs.clone());
+    if let Some(config) = &config.prices {
+        worker.start(prices::job(config, bus)?);
+    }
+    let comparisons = config.reconciliation.map(|config| {
+        let last = LastComparison::new(&nodes);
+        let request = worker.start(Reconciliation {
+            bus: bus.clone(),
+            nodes: Arc::clone(&nodes),
+            read_model: Arc::new(Reports(projections.clone())),
+            owner: config.owner,
+            every_s: config.every_s.max(1),
+            last: last.clone(),
+        });
+        Comparisons { last, request }
+    });
+    let last_comparison = comparisons.as_ref().map(|comparisons| comparisons.last.clone());
+    // Proofs of reserves use the results of reconciliation, and a secret that follows from the log's keys.
+    let log = bus.read(|state| state.charter.in_force().map(|charter| charter.log));
+    let log = log.map_err(|_| ServeError::NoCharter)?;
+    let secret = Box::new(move |epoch| keys.epoch_secret(log, epoch));
+    worker.start(Epochs { proofs, secret, comparisons });
+    worker.start(Transfers::new(
+        bus.clone(),
+        signers.clone(),
+        checkpoints.clone(),
+        Arc::clone(&nodes),
+        settings,
+    ));
+    let controls = controls(config, bus, projections, worker)?;
+    Ok(Running { signers, checkpoints, nodes, last_comparison, controls })
+}
+
+/// Begins to check the controls, if there are any.
+fn controls(
+    config: &Config,
+    bus: &Bus,
+    projections: &Projections,
+    worker: &mut Worker,
+) -> Result<Option<Controls>, ServeError> {
+    let Some(config) = &config.controls else { return Ok(None) };
+    let controls = Controls::open(&config.folder, bus.clone(), projections.clone());
+    let controls = controls.map_err(ServeError::Controls)?;
+    worker.start(controls.clone());
+    Ok(Some(controls))
+}
+
+/// The reports, for reconciliation.
+struct Reports(Projections);
+
+impl ReadModel for Reports {
+    fn count(
+        &self,
+        ledger: CountLedger,
+    ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
+        Box::pin(async move {
+            let counted = self.0.read(move |view| {
+                let ledger = ledger(view.head()?.position.get());
+                ledger.map(|ledger| Ok((ledger, view.counters()?))).transpose()
+            });
+            counted.await.map_err(|error| error.to_string())
+        })
+    }
+}
+
+/// Returns the function that sends a reminder to the webhooks.
+pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
+    let webhooks = webhooks.clone();
+    Box::new(move |reminder| {
+        let (kind, transfer, ids) = match reminder.pending {
+            Pending::Proposal(id) => {
+                ("reminder.proposal-expires", None, vec![("proposal".to_owned(), id.to_string())])
+            }
+            Pending::TimeLock(id) => ("reminder.time-lock-ends", Some(id), Vec::new()),
+        };
+        let kind = format!("{kind}.{}", reminder.milestone.name());
+        let announcement = Announcement { id: reminder.id(), kind, at: reminder.at, transfer, ids };
+        let sent = webhooks.announce(&announcement);
+        sent.map_err(|error| StepError::Unavailable(error.to_string()))
+    })
+}
+
+fn transfer_settings(pace: &Pace) -> transfer::Settings {
+    transfer::Settings {
+        look_every: Duration::from_millis(pace.watch_every_ms.max(1)),
+        stuck_after: Duration::from_millis(pace.stuck_after_ms),
+        stuck_after_blocks: pace.stuck_after_blocks.max(1),
+    }
+}
+
+fn signers(
+    config: &Config,
+    bus: &Bus,
+    tls: &TlsIdentity,
+    board: &Board,
+) -> Result<Signers, ServeError> {
+    let identity = ClientIdentity::from_der(&tls.certificate, tls.key.expose())?;
+    let mut endpoints = Vec::new();
+    for signer in &config.signers {
+        endpoints.push(SignerEndpoint {
+            signer: signer.id,
+            address: signer.address.clone(),
+            certificate_pem: read_certificate(&signer.certificate_file)?,
+        });
+    }
+    Ok(Signers::start(bus, &identity, endpoints, board, Limits::default())?)
+}
+
+fn read_certificate(path: &Path) -> Result<Vec<u8>, ServeError> {
+    fs::read(path).map_err(|source| ServeError::Certificate { path: path.to_owned(), source })
+}
+
+fn nodes(configured: &[NodeConfig], tls: &TlsIdentity) -> Result<ChainNodes, ServeError> {
+    let mut nodes = ChainNodes::new();
+    for node in configured {
+        let refuse = |reason: String| ServeError::Node { network: node.network, reason };
+        if nodes.node(node.network).is_some() {
+            return Err(refuse(
+                "it is configured twice: configure one node for each network".to_owned(),
+            ));
+        }
+        let endpoint = Endpoint::new(&node.url, credentials(node)?);
+        let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
+        if let Some(path) = &node.certificate_file {
+            let pinned = CertificateDer::from_pem_slice(&read_certificate(path)?);
+            let pinned = pinned.map_err(|error| refuse(format!("{}: {error}", path.display())))?;
+            endpoint = endpoint.with_tls(pinned_tls(tls, pinned).map_err(refuse)?);
+        }
+        let client = strongroom_node_clients::connect(node.network, endpoint);
+        nodes.add(node.network, client.map_err(|error| refuse(error.to_string()))?);
+    }
+    Ok(nodes)
+}
+
+/// Connects to the holder of this certificate only, and shows the server's own.
+fn pinned_tls(
+    tls: &TlsIdentity,
+    pinned: CertificateDer<'static>,
+) -> Result<Arc<ClientConfig>, String> {
+    let key = PrivateKeyDer::try_from(tls.key.expose()).map_err(str::to_owned)?.clone_key();
+    let certificate = CertificateDer::from(tls.certificate.clone());
+    strongroom_signer_connection::client_config(certificate, key, pinned)
+        .map_err(|error| error.to_string())
+}
+
+fn credentials(node: &NodeConfig) -> Result<Credentials, ServeError> {
+    match (&node.cookie_file, &node.user, &node.password_file) {
+        (None, None, None) => Ok(Credentials::None),
+        (Some(cookie), None, None) => Ok(Credentials::CookieFile(cookie.clone())),
+        (None, Some(user), Some(file)) => {
+            Ok(Credentials::PasswordFile { user: user.clone(), file: file.clone() })
+        }
+        _ => Err(ServeError::Node {
+            network: node.network,
+            reason: "set either cookie_file, or both user and password_file, or none of them"
+                .to_owned(),
+        }),
+    }
+}

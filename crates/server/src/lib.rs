@@ -1,0 +1,261 @@
+//! Starts the custody server: opens and connects all parts, serves, and stops them in the opposite order.
+//!
+//! # Example
+//!
+//! ```no_run
+//! use strongroom_api::config::Config;
+//! use strongroom_server::Server;
+//!
+//! # async fn serve() -> Result<(), Box<dyn std::error::Error>> {
+//! let server = Server::open(Config::read("strongroom.toml".as_ref())?).await?;
+//! tracing::info!(address = %server.address(), "serving");
+//! server.run(std::future::pending()).await?;
+//! # Ok(())
+//! # }
+//! ```
+//!
+//! # Where to start
+//!
+//! - [`Server::open`]: the order in which the parts start, and why.
+//! - `jobs.rs`: starts each background job.
+//! - `addresses.rs`: connects REST, GraphQL and the pages with the checks that each request passes.
+//! - [`data_directory`]: the server's keys and files.
+//! - [`log_backend`]: opens the log on any database.
+
+mod addresses;
+mod checkpoints;
+pub mod data_directory;
+mod error;
+mod jobs;
+pub mod log_backend;
+mod prices;
+mod snapshots;
+mod witness;
+
+pub use error::ServeError;
+
+use std::{net::SocketAddr, pin::pin, sync::Arc};
+
+use strongroom_api::{
+    access::Program,
+    alarms::AlarmBoard,
+    application::{Application, ApplicationParts},
+    authorisation::{Authorisation, Settings},
+    clock,
+    config::{Config, LogStore},
+    connections::stop_signal,
+    rest::operations,
+    sign_in::{CharterFacts, Clock, CopiedPasskeys, SignIn, SignInParts},
+    state::ServerState,
+    webhooks::{Endpoint, Outbox, Webhooks},
+};
+use strongroom_commands::{
+    Bus, LogClock,
+    deadlines::Deadlines,
+    worker::{Wakeup, Worker},
+};
+use strongroom_projections::Projections;
+use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
+use strongroom_store::{AppendLog, LogLocation, Options, Position};
+use tokio::{sync::watch, task::JoinSet};
+
+use self::{
+    addresses::{ListeningAddresses, starting},
+    checkpoints::CheckpointFile,
+    data_directory::DataDirectory,
+    jobs::Running,
+    snapshots::Snapshots,
+};
+
+/// A server that answers requests.
+pub struct Server {
+    listening_addresses: ListeningAddresses,
+    application: Application,
+    worker: Worker,
+    tasks: JoinSet<ServeError>,
+    snapshots: Snapshots,
+}
+
+/// Serves until SIGTERM or SIGINT.
+pub async fn until_told(config: Config) -> Result<(), ServeError> {
+    outlive_terminal().map_err(ServeError::Signals)?;
+    match hardening() {
+        Some(given) if given.is_complete() => tracing::info!("{given}"),
+        Some(given) => tracing::warn!("{given}"),
+        None => {}
+    }
+    let mut stop_requested = pin!(stop_signal().map_err(ServeError::Signals)?);
+    // A standby waits in `open` while another server has the log.
+    let server = tokio::select! {
+        opened = Server::open(config) => opened?,
+        () = stop_requested.as_mut() => return Ok(()),
+    };
+    tracing::info!(address = %server.address(), "serving");
+    server.run(stop_requested).await
+}
+
+/// The log, and what its servers share besides it.
+struct Opened {
+    log: Arc<dyn AppendLog>,
+    state: ServerState,
+}
+
+async fn open_log(
+    store: &LogStore,
+    directory: &DataDirectory,
+    sealer: &Arc<Sealer>,
+) -> Result<Opened, ServeError> {
+    let own = || LogLocation::Sqlite(directory.log());
+    let location = store.location.clone().unwrap_or_else(own);
+    let password_file = store.password_file.clone();
+    let options = Options { password_file, ..Options::default() };
+    let log = log_backend::open_when_free(&location, &options).await?;
+    let file = directory.state();
+    let state = ServerState::open(&location, &options, &file, Arc::clone(sealer)).await?;
+    Ok(Opened { log, state })
+}
+
+/// Starts to keep the reports up to date. The task ends only if they can't be.
+fn follow_log(projections: Projections, bus: &Bus) -> JoinSet<ServeError> {
+    let log = bus.log();
+    let mut tasks = JoinSet::new();
+    tasks.spawn(async move {
+        match projections.run(log).await {
+            // The log has stopped. The worker says why.
+            Ok(()) => std::future::pending::<ServeError>().await,
+            Err(error) => ServeError::from(error),
+        }
+    });
+    tasks
+}
+
+impl Server {
+    pub async fn open(config: Config) -> Result<Self, ServeError> {
+        let directory = DataDirectory::open(&config.data)?;
+        directory.check_room()?;
+        let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
+        Self::open_with_clock(config, Arc::new(sealer), Arc::new(clock::now)).await
+    }
+
+    /// Opens a server whose data directory `sealer` decrypts. `clock` is used for sessions, codes and signed requests.
+    /// Tests start hundreds of servers, and derive the key from the passphrase only once.
+    pub async fn open_with_clock(
+        config: Config,
+        sealer: Arc<Sealer>,
+        clock: Clock,
+    ) -> Result<Self, ServeError> {
+        let public_entries = config.transparency.public_entries;
+        let settings = Settings { public_entries, ..config.authorisation };
+        let authorisation = Authorisation::new(settings, operations::permissions());
+        let endpoints = Endpoint::all(&config.webhooks)?;
+        let directory = DataDirectory::open(&config.data)?;
+        let (tls, keys) = directory.keys_with_sealer(&sealer)?;
+        // A standby waits here until it has the log. So mistakes in its configuration are found before, not when it must
+        // take over.
+        let Opened { log, state } = open_log(&config.log_store, &directory, &sealer).await?;
+        // Reading a long log takes minutes, so the server listens first, and answers that it is starting.
+        let (reached, read) = watch::channel(Position::START);
+        let listening_addresses =
+            ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;
+        let reached = |position| {
+            reached.send_replace(position);
+        };
+        let snapshots = Snapshots::new(directory.snapshot(), Arc::clone(&sealer));
+        let log_clock = LogClock::new(clock::now);
+        let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
+        // Now, because nothing else uses the bus yet.
+        snapshots.write_if_due(&bus).await;
+        if bus.read(|state| state.charter.in_force().is_err()) {
+            return Err(ServeError::NoCharter);
+        }
+        let mut worker = Worker::new(&bus);
+        let projections = Projections::open(directory.read_model())?;
+        let tasks = follow_log(projections.clone(), &bus);
+        let file = CheckpointFile::new(directory.checkpoint());
+        // Fails if the log lacks entries that were published. No job runs yet that could append to such a log.
+        let board = checkpoints::recall_board(&bus, &file).await?;
+        // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
+        let charter_bus = bus.clone();
+        let parts = SignInParts {
+            program: Program::Custody,
+            state: state.clone(),
+            sealer,
+            charter: CharterFacts::new(move |look| charter_bus.read(look)),
+            clock,
+            has_served: directory.checkpoint().exists(),
+        };
+        let sign_in =
+            Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
+        let publishing = checkpoints::Publishing { board, file, keys: Arc::new(keys) };
+        let Running { signers, checkpoints, nodes, last_comparison, controls } =
+            jobs::start(&config, &bus, &projections, &tls, publishing, &mut worker)?;
+        worker.wake_on(signers.changes(), Wakeup::Signers);
+        drop(tls);
+        worker.start(CopiedPasskeys(Arc::clone(&sign_in)));
+        let outbox = Outbox::open(&directory.webhooks())?;
+        let webhooks = Webhooks::new(endpoints, outbox, state.clone());
+        webhooks.start(&bus, &projections, &mut worker);
+        let alarms = AlarmBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
+        worker.start(alarms.clone());
+        worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
+        let parts = ApplicationParts {
+            bus,
+            projections,
+            authorisation,
+            webhooks,
+            alarms,
+            worker: worker.handle(),
+            signers,
+            checkpoints,
+            nodes,
+            last_comparison,
+            controls,
+            state,
+            drill_every_s: config.backups.drill_every_days.saturating_mul(86_400),
+        };
+        let application = Application::new(parts, &config.limits);
+        // Last, because requests can need every part.
+        listening_addresses.open(application.clone(), sign_in, &config)?;
+        Ok(Self { listening_addresses, application, worker, tasks, snapshots })
+    }
+
+    /// The address of everything that has none of its own.
+    pub const fn address(&self) -> SocketAddr {
+        self.listening_addresses.address()
+    }
+
+    /// Runs until `stop_requested` ends, or until the server must stop because something is corrupt.
+    pub async fn run(
+        self,
+        stop_requested: impl Future<Output = ()> + Send,
+    ) -> Result<(), ServeError> {
+        let Self { listening_addresses, application, worker, mut tasks, snapshots } = self;
+        let result = tokio::select! {
+            () = stop_requested => Ok(()),
+            reason = application.worker().failed() => Err(ServeError::Stopped(reason)),
+            Some(ended) = tasks.join_next() => Err(task_ended(ended)),
+        };
+        if let Err(error) = &result {
+            tracing::error!(%error, "stopping");
+            application.worker().fail(error.to_string());
+        }
+        // Requests end first, because they can wait for jobs and reports.
+        listening_addresses.close().await;
+        worker.stop().await;
+        tasks.shutdown().await;
+        // After a failure, the state in memory may be wrong, so it doesn't become a snapshot.
+        if result.is_ok() {
+            application.bus().durable().await;
+            snapshots.write_if_due(application.bus()).await;
+        }
+        tracing::info!("stopped");
+        result
+    }
+}
+
+/// A task ends by itself only if something is wrong.
+fn task_ended(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
+    ended.unwrap_or_else(|error| {
+        ServeError::Stopped(format!("updating the reports failed: {error}"))
+    })
+}

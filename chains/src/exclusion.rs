@@ -85,8 +85,9 @@ mod tests {
         Exclusion { uses: [SingleUse::Nonce(nonce)].into(), expires }
     }
 
+    /// Attempts conflict if they share something, and an expiry counts after ten minutes.
     #[test]
-    fn an_attempt_excludes_those_that_share_something_or_have_expired_ten_minutes_ago() {
+    fn an_attempt_excludes_conflicting_and_long_expired_ones() {
         let next = exclusion(2, Some(9_000));
         let after = |earlier: &Exclusion, seconds| {
             let result = next.check_excludes(1, earlier, SIGNED.plus_seconds(seconds));

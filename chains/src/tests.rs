@@ -72,7 +72,7 @@ fn the_error_for_an_address_of_another_network_says_so() {
 
 /// QR codes contain Bitcoin addresses in upper case (BIP 173), and some software ignores EIP-55.
 #[test]
-fn an_address_in_upper_or_lower_case_is_converted_to_its_canonical_spelling() {
+fn an_address_in_either_case_gets_its_canonical_spelling() {
     // In base58, upper and lower case are different digits.
     let in_base58 = |network: &Network| ["solana", "tron"].contains(&network.namespace());
     for network in Network::ALL.into_iter().filter(|network| !in_base58(network)) {

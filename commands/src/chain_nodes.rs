@@ -161,7 +161,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn of_thousands_of_worthless_tokens_a_thousand_contracts_are_kept() {
+    fn only_a_thousand_contracts_of_worthless_tokens_are_kept() {
         let nodes = ChainNodes::new();
         let network = Network::ETHEREUM_DEV;
         for number in 0..MAX_IGNORED + 10 {

@@ -366,7 +366,7 @@ mod tests {
     use uuid::Uuid;
 
     #[test]
-    fn a_wallet_is_counted_once_a_comparison_is_sure_of_each_of_its_assets() {
+    fn a_wallet_is_counted_once_all_its_assets_are_surely_compared() {
         let network = Network::ETHEREUM_DEV;
         let wallet = WalletId(Uuid::from_u128(1));
         let eth = network.native_asset();

@@ -324,8 +324,9 @@ mod tests {
 
     const USDC: &str = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
 
+    /// A token never has the name of the native coins.
     #[test]
-    fn an_asset_has_one_name_and_a_token_never_has_that_of_the_native_coins() {
+    fn an_asset_has_one_name() {
         for (text, is_native) in
             [("polygon/pol", true), ("polygon/usdc", false), ("bsc/1inch", false)]
         {
@@ -340,8 +341,9 @@ mod tests {
         assert!("litecoin/btc".parse::<Asset>().is_err(), "no token lives on Litecoin");
     }
 
+    /// Policies name its collection.
     #[test]
-    fn an_item_is_an_asset_of_its_own_and_policies_name_its_collection() {
+    fn an_item_is_an_asset_of_its_own() {
         let bayc: Asset = "ethereum/bayc".parse().unwrap();
         let ape: Asset = "ethereum/bayc#7804".parse().unwrap();
         assert_eq!(

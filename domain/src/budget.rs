@@ -129,8 +129,9 @@ mod tests {
         assert_eq!(next.authorised(), Amount::new(50));
     }
 
+    /// After that, it counts at its highest fee.
     #[test]
-    fn a_move_counts_at_its_cap_until_it_is_over_and_then_at_its_highest_fee() {
+    fn a_move_counts_at_its_cap_until_it_is_over() {
         let mut budget = Budget::default();
         budget.begin(id(1), Amount::new(60));
         assert_eq!(budget.left(TOTAL), Amount::new(40));

@@ -208,7 +208,7 @@ fn another_implementation_makes_the_same_proofs() {
 }
 
 #[test]
-fn another_implementation_makes_the_same_proofs_at_the_limits_of_tiles() {
+fn another_implementation_makes_the_same_proofs_at_tile_limits() {
     let edges = [255, 256, 257, 65_279, 65_280, 65_281, 65_535, 65_536, 65_537, 66_000];
     let (rows, stored) = both(66_000);
     for size in edges {

@@ -492,7 +492,7 @@ mod tests {
     }
 
     #[test]
-    fn every_filter_finds_its_rows_in_an_index_whatever_else_is_chosen() {
+    fn every_combination_of_filters_finds_its_rows_in_an_index() {
         let db = schema::temporary().unwrap();
         let view = View::new(&db);
         for report in REPORTS.iter().copied() {

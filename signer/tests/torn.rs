@@ -122,7 +122,7 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 }
 
 #[test]
-fn whoever_continues_from_snapshots_knows_the_same_as_whoever_applied_every_entry() {
+fn continuing_from_snapshots_equals_applying_every_entry() {
     let life = Life::whole();
     let written =
         |follower: &Follower| serde_json::to_string(follower.replayed().unwrap()).unwrap();
@@ -213,7 +213,7 @@ fn a_truncated_journal_keeps_its_complete_writes() {
 
 /// A changed byte in an acknowledged record can't come from a crash.
 #[test]
-fn a_journal_with_a_changed_byte_before_its_last_write_does_not_open() {
+fn a_journal_changed_before_its_last_write_does_not_open() {
     let life = Life::whole();
     let end = life.journal.len();
     for place in (0..end * 9 / 10).step_by(end / 97) {

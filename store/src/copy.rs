@@ -383,7 +383,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn an_entry_that_comes_meanwhile_is_not_copied_without_its_answer() {
+    async fn an_entry_that_comes_meanwhile_is_copied_only_with_its_answer() {
         let mut source = busy(&["b"], "second").await;
         let target = MemoryLog::default();
         let first = copy(&mut source, &target, |_| ()).await;
@@ -405,7 +405,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_target_that_has_the_entries_without_their_answers_is_no_copy() {
+    async fn a_target_with_the_entries_but_no_answers_is_not_a_copy() {
         let mut source = busy(&[], "refused").await.log;
         let target = MemoryLog::default();
         target.append(append_after(Head::EMPTY, &["a"])).await.unwrap();
@@ -415,7 +415,7 @@ mod tests {
 
     /// For example a signer's copy that is older than another one.
     #[tokio::test]
-    async fn a_source_that_is_the_beginning_of_the_target_is_not_called_another_log() {
+    async fn a_source_that_the_target_continues_is_not_another_log() {
         let mut short = MemoryLog::default();
         let mut long = MemoryLog::default();
         long.append(append_after(long.head(), &["a"])).await.unwrap();

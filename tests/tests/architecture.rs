@@ -277,7 +277,7 @@ const MAX_TUPLE_PARAMETERS: usize = 4;
 const MAX_REPEATED_TYPE_NAMES: usize = 149;
 
 /// The number of tests whose names may still be longer than [`MAX_NAME_LENGTH`].
-const MAX_LONG_NAMES: usize = 309;
+const MAX_LONG_NAMES: usize = 0;
 
 /// The most characters that the name of a test should have.
 const MAX_NAME_LENGTH: usize = 60;

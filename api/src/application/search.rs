@@ -118,7 +118,7 @@ mod tests {
     use super::as_written;
 
     #[test]
-    fn an_address_and_a_transaction_are_found_however_they_are_written() {
+    fn addresses_and_transactions_are_found_in_any_spelling() {
         let address = "0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359";
         assert!(as_written(&address.to_lowercase()).contains(&address.to_owned()));
         let transaction = "ab".repeat(32);

@@ -123,7 +123,7 @@ fn every_operation_has_one_name_and_every_route_one_operation() {
 }
 
 #[test]
-fn every_documented_route_has_an_operation_and_every_operation_has_existing_routes() {
+fn documented_routes_and_operations_match_each_other() {
     let document = crate::rest::document();
     let mut documented = BTreeSet::new();
     for (path, methods) in document["paths"].as_object().unwrap() {

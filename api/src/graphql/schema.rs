@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn graphql_offers_every_operation_that_needs_no_cookie_and_returns_no_bytes() {
+    fn graphql_offers_every_operation_without_cookies_or_bytes() {
         let schema = generated();
         let mut names = BTreeSet::new();
         let types = &schema.registry().types;

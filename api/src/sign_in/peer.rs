@@ -80,8 +80,9 @@ mod tests {
         peer.map(|peer| peer.0.to_string())
     }
 
+    /// A proxy is believed only about the next address.
     #[test]
-    fn only_trusted_proxies_are_believed_and_only_about_the_next_address() {
+    fn only_trusted_proxies_are_believed() {
         assert_eq!(peer("192.0.2.1", &["198.51.100.7"], &[]), "192.0.2.1");
         assert_eq!(peer("192.0.2.1", &["198.51.100.7"], &["10.0.0.0/8"]), "192.0.2.1");
         let ours = ["10.0.0.0/8"];

@@ -73,8 +73,9 @@ mod tests {
         PersonId(uuid::Uuid::from_u128(number))
     }
 
+    /// Ten different codes are created.
     #[test]
-    fn ten_different_codes_are_created_and_read_however_they_are_typed() {
+    fn recovery_codes_are_read_however_they_are_typed() {
         let codes = RecoveryCode::ten(person(1));
         assert_eq!(codes.iter().map(|code| code.hash).collect::<BTreeSet<_>>().len(), 10);
         for code in &codes {

@@ -325,8 +325,9 @@ mod tests {
         key.verify_strict(base.as_bytes(), &signature).unwrap();
     }
 
+    /// The example is from RFC 9530.
     #[test]
-    fn the_digests_of_rfc_9530_are_right_and_every_known_one_must_be() {
+    fn every_known_content_digest_must_be_right() {
         let body = b"{\"hello\": \"world\"}";
         check_digest(&rfc_request(), body).unwrap();
         let check = |digest: &str| check_digest(&headers(&[("content-digest", digest)]), body);

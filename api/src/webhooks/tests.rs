@@ -211,8 +211,9 @@ async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
     drop(worker);
 }
 
+/// A rejected message is retried before it is given up.
 #[tokio::test]
-async fn a_rejected_message_is_retried_then_given_up_and_can_be_sent_again() {
+async fn a_message_that_was_given_up_can_be_sent_again() {
     let answers = [500, 429, 404].map(Answer::Status);
     let mut scene = Scene::new(answers).await;
     let webhooks = scene.webhooks().await;
@@ -285,7 +286,7 @@ async fn a_redirect_is_not_followed() {
 }
 
 #[tokio::test]
-async fn after_a_crash_a_delivered_message_is_sent_again_with_the_same_id() {
+async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
     let forever = Arc::new(Notify::new());
     let mut scene = Scene::new([Answer::Never(forever)]).await;
     let webhooks = scene.webhooks().await;
@@ -326,7 +327,7 @@ async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
 }
 
 #[tokio::test]
-async fn an_announcement_is_sent_once_and_only_to_webhooks_that_want_it() {
+async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
     let mut scene = Scene::new([]).await;
     let config = WebhookConfig { events: vec!["reminder.*".to_owned()], ..scene.config() };
     let webhooks = scene.webhooks_with(config).await;

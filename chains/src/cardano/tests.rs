@@ -295,7 +295,7 @@ fn a_payment_that_needs_too_many_utxos_says_so() {
 }
 
 #[test]
-fn what_is_planned_does_what_was_approved_and_keeps_all_other_tokens() {
+fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
     let native = Network::CARDANO.native_asset();
     for (amount, of_token, includes_fee, tier) in [
         (3_000_000, false, false, Tier::Hot),

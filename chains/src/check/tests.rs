@@ -468,7 +468,7 @@ fn calling(honest: &Bytes, data: Vec<u8>) -> Bytes {
 }
 
 #[test]
-fn an_item_is_paid_as_approved_by_a_safe_transfer_and_nothing_else_is_called() {
+fn an_item_is_paid_only_by_the_approved_safe_transfer() {
     for (standard, amount) in [("erc721", 1), ("erc1155", 5)] {
         let mut world = World::with_item(standard, amount);
         let others = format!("{standard}:0x2791Bca1f2de4661ED88A30C99A7a9449Aa84174");
@@ -520,7 +520,7 @@ fn an_item_is_paid_as_approved_by_a_safe_transfer_and_nothing_else_is_called() {
 }
 
 #[test]
-fn an_internal_move_must_go_to_an_address_of_the_receiving_wallets_key() {
+fn an_internal_move_must_pay_the_key_of_the_receiving_wallet() {
     for network in Network::ALL {
         let mut world = World::on(network);
         let payment = world.payment(&world.intent, &coins(), NONCE);
@@ -595,8 +595,9 @@ fn a_payment_that_differs_from_what_was_approved_is_refused() {
 }
 
 /// Optimism charges for publishing a transaction, and no field of it limits that.
+/// The logged fee may exceed the transaction's own only on such networks.
 #[test]
-fn the_logged_fee_may_exceed_the_transactions_only_on_networks_with_other_costs() {
+fn a_higher_fee_is_logged_only_on_networks_with_other_costs() {
     for network in Network::ALL {
         let mut world = World::on(network);
         let payment = world.payment(&world.intent, &coins(), NONCE);
@@ -680,7 +681,7 @@ fn an_address_that_the_wallets_key_does_not_have_is_a_strangers() {
 
 /// The transaction doesn't contain its sender, which follows from the signature.
 #[test]
-fn a_payment_from_a_clients_address_is_signed_by_that_addresss_key() {
+fn a_payment_from_a_client_address_is_signed_by_its_key() {
     let network = Network::ETHEREUM_DEV;
     let mut world = World::on(network);
     world.key = key(Protocol::Dkls23Secp256k1);
@@ -736,8 +737,9 @@ fn an_attempt_that_does_not_exclude_a_signed_one_is_refused() {
 }
 
 /// Tron's transactions share nothing. The server could hide that an attempt is signed.
+/// So only time excludes attempts there.
 #[test]
-fn where_only_time_excludes_attempts_each_waits_until_all_before_have_expired() {
+fn an_attempt_waits_until_all_earlier_ones_have_expired() {
     let hours = |count: u64| NOW.plus_seconds(3_600 * count);
     let pay = |world: &World, count| tron::tests::until(&world.of(), &world.intent, hours(count));
     for is_signed in [false, true] {
@@ -766,7 +768,7 @@ fn where_only_time_excludes_attempts_each_waits_until_all_before_have_expired() 
 /// A transaction that fails there costs its fee, and the next one can still pay. So a server could have one after
 /// the other fail.
 #[test]
-fn where_each_attempt_can_cost_its_fee_all_of_them_together_keep_to_the_cap() {
+fn attempts_that_can_each_cost_their_fee_share_the_cap() {
     let later = NOW.plus_seconds(7_200);
     for network in [Network::SOLANA, Network::TRON] {
         let mut world = World::on(network);
@@ -862,7 +864,7 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
 }
 
 #[test]
-fn a_cancellation_may_cost_more_than_the_payment_if_the_policy_allows_it() {
+fn the_policy_can_let_a_cancellation_cost_more_than_the_payment() {
     let network = Network::ETHEREUM_DEV;
     let mut world = World::on(network);
     let payment = world.payment(&world.intent, &coins(), NONCE);
@@ -884,8 +886,9 @@ fn a_cancellation_may_cost_more_than_the_payment_if_the_policy_allows_it() {
     check_attempt(&world.case(), 2, NOW).unwrap();
 }
 
+/// Both share the fee cap.
 #[test]
-fn a_child_spends_only_its_parents_change_within_the_shared_fee_cap() {
+fn a_child_spends_only_the_change_of_its_parent() {
     let network = Network::LITECOIN_REGTEST;
     let chain = bitcoin::Chain::of(network).unwrap();
     let mut world = World::on(network);
@@ -974,7 +977,7 @@ fn only_the_keys_low_s_signature_of_the_payment_is_accepted() {
 }
 
 #[test]
-fn a_logged_signed_transaction_must_match_its_attempt_and_have_valid_signatures() {
+fn a_logged_transaction_must_be_validly_signed_for_its_attempt() {
     let mut world = World::on(Network::ETHEREUM_DEV);
     let complete = |world: &World, attempt| {
         check_attempt(&world.case(), attempt, NOW).map_err(|refusal| refusal.rule)

@@ -141,8 +141,9 @@ fn a_path_is_shown_with_the_id_of_its_key() {
     assert_eq!(multisig, format!("0/7 below every cosigner of key {id}"));
 }
 
+/// Its children have the others.
 #[test]
-fn an_ecdsa_key_has_the_first_address_and_its_children_have_the_others() {
+fn only_the_first_address_belongs_to_the_ecdsa_key_itself() {
     let key = key_at(ABANDON, &[]);
     let first = place(Branch::Deposit, 0);
     let second = place(Branch::Deposit, 1);

@@ -89,7 +89,7 @@ fn an_invoice_names_payee_amount_and_expiry() {
 }
 
 #[test]
-fn each_wrong_invoice_has_an_error_that_says_what_would_be_right() {
+fn the_error_for_a_wrong_invoice_says_what_would_be_right() {
     let right = new_invoice(Currency::Regtest, Some(60_000_000), 1);
     let changed = if right.ends_with('q') { "p" } else { "q" };
     let changed = format!("{}{changed}", &right[..right.len() - 1]);
@@ -172,8 +172,9 @@ fn the_gate_reads_only_orders_that_the_wallet_signed() {
     assert!(read(&[]).is_err());
 }
 
+/// After that, the transfer ends.
 #[test]
-fn another_order_follows_while_the_invoice_is_valid_and_then_the_transfer_ends() {
+fn another_order_follows_only_while_the_invoice_is_valid() {
     let mut world = approved(&new_invoice(Currency::Regtest, Some(60_000_000), 1));
     let at = |seconds| Quote { now: NOW.plus_seconds(seconds) };
     let first = plan::order(&world.intent, world.intent.fee_cap, &at(0)).unwrap();

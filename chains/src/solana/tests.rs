@@ -161,7 +161,7 @@ fn changed(world: &World, change: impl FnOnce(&mut Key, &mut Vec<Instruction>)) 
 }
 
 #[test]
-fn a_stranger_who_pays_the_fee_and_additional_instructions_are_refused() {
+fn a_foreign_fee_payer_or_an_additional_instruction_is_refused() {
     let mut world = World::on(Network::SOLANA);
     let stranger = [3; 32];
     let own = own_key(world.of().sender()).unwrap();
@@ -194,8 +194,9 @@ fn a_stranger_who_pays_the_fee_and_additional_instructions_are_refused() {
     }
 }
 
+/// Its accounts can be listed elsewhere.
 #[test]
-fn a_versioned_message_is_refused_because_its_accounts_can_be_elsewhere() {
+fn a_versioned_message_is_refused() {
     let mut world = World::on(Network::SOLANA);
     let legacy = changed(&world, |_, _| {});
     // Version 0, without a look-up table, and with one that has an account to write to.
@@ -207,8 +208,9 @@ fn a_versioned_message_is_refused_because_its_accounts_can_be_elsewhere() {
     }
 }
 
+/// Every attempt of a transfer creates it.
 #[test]
-fn every_attempt_of_a_transfer_creates_the_same_receipt_and_no_other_transfer_does() {
+fn only_attempts_of_the_same_transfer_share_a_receipt() {
     let mut world = World::on(Network::SOLANA);
     let context = world.of();
     let intent = world.intent.clone();
@@ -252,8 +254,9 @@ fn a_move_from_a_clients_address_is_signed_by_both_keys() {
     }
 }
 
+/// The mint, the program and the decimals are compared.
 #[test]
-fn a_token_needs_the_mint_the_program_and_the_decimals_of_the_policy() {
+fn a_token_must_match_the_policy() {
     let mut world = World::on(Network::SOLANA);
     let token = world.admit("usdc", &format!("token:{}", vectors().mint));
     (world.intent.asset, world.intent.fee_cap) = (token, Amount::new(10_000_000));

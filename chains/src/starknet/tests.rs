@@ -104,8 +104,9 @@ fn transactions_and_signatures_match_those_of_starknet_js() {
 }
 
 /// Anybody can deploy an account, and then its deployment by us fails for ever.
+/// The payment then uses up the deployment's account nonce instead.
 #[test]
-fn the_first_payment_of_an_address_deploys_its_account_or_uses_up_that_number() {
+fn the_first_payment_of_an_address_deploys_its_account() {
     let vectors = vectors();
     let mut world = World::on(Network::STARKNET);
     let payment = &vectors.ours[3].unsigned;
@@ -127,8 +128,9 @@ fn the_first_payment_of_an_address_deploys_its_account_or_uses_up_that_number() 
     refused(world.judge(first), Rule::SignerIntentMismatch);
 }
 
+/// A second call and an upgrade are among the refused transactions.
 #[test]
-fn a_second_call_an_upgrade_and_everything_else_that_is_no_plain_payment_is_refused() {
+fn only_plain_payments_are_accepted() {
     let Vectors { others, usdc, .. } = vectors();
     assert_eq!(others.len(), 12);
     let mut world = World::on(Network::STARKNET);
@@ -184,7 +186,7 @@ fn unsigned_without_policy(usdc: &Address, payee: &Address) -> Bytes {
 }
 
 #[test]
-fn a_replacement_has_the_same_nonce_and_pays_a_tenth_more_for_gas() {
+fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let mut world = World::on(Network::STARKNET);
     let first = unsigned(&world.of(), Some(&world.intent), NONCE);
     world.judge(first).unwrap();
@@ -216,7 +218,7 @@ fn a_replacement_has_the_same_nonce_and_pays_a_tenth_more_for_gas() {
 
 /// starknet.js made the vectors' addresses.
 #[test]
-fn an_address_with_a_wrong_letter_is_refused_if_it_has_a_checksum() {
+fn a_checksum_reveals_a_wrong_letter_in_an_address() {
     let Vectors { payee, .. } = vectors();
     let parse = |text: &str| parse_address(Network::STARKNET, text);
     let short = format!("0x{}", payee.as_str()[3..].to_lowercase());

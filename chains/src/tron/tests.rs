@@ -105,8 +105,9 @@ fn transactions_match_those_of_tronweb() {
     }
 }
 
+/// A permission change is among the refused transactions.
 #[test]
-fn a_permission_change_and_everything_else_that_is_no_plain_payment_is_refused() {
+fn only_plain_payments_are_accepted() {
     let Vectors { others, usdt, .. } = vectors();
     assert_eq!(others.len(), 7);
     let mut world = World::on(Network::TRON);
@@ -148,7 +149,7 @@ fn no_two_transfers_have_the_same_transaction() {
 }
 
 #[test]
-fn another_attempt_needs_a_final_block_after_the_expiry_of_the_last() {
+fn another_attempt_needs_a_final_block_after_the_last_expiry() {
     let mut world = World::on(Network::TRON);
     let first = unsigned(&world.of(), &world.intent);
     world.judge(first).unwrap();

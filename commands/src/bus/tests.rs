@@ -142,8 +142,9 @@ async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {
 }
 
 /// Otherwise the log would refuse it after the bus has applied it, and the bus would stop.
+/// After the refusal, the bus continues.
 #[tokio::test]
-async fn a_command_too_large_for_an_entry_is_refused_and_the_bus_continues() {
+async fn a_command_too_large_for_an_entry_is_refused() {
     let institution = Institution::with_funds(memory(), 1000).await;
     let refused = institution.lose_signer("a".repeat(1024 * 1024)).await.unwrap_err();
     assert_eq!(refused_by(&refused), "entry-size");
@@ -236,8 +237,9 @@ async fn a_proposal_has_no_statement_before_it_is_durable() {
     assert!(bus.read_settled(|_| ()).is_none());
 }
 
+/// It does so after a restart too.
 #[tokio::test]
-async fn a_statement_names_the_entry_that_opened_its_proposal_even_after_a_restart() {
+async fn a_statement_names_the_entry_that_opened_its_proposal() {
     let (_folder, log) = sqlite();
     let institution = Institution::with_funds(log, 5000).await;
     let request = institution.transfer(700);

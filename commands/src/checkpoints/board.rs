@@ -218,8 +218,9 @@ mod tests {
         })
     }
 
+    /// This holds even if it comes late.
     #[test]
-    fn the_newest_cosignature_of_each_witness_is_kept_even_if_it_comes_late() {
+    fn the_newest_cosignature_of_each_witness_is_kept() {
         let board = Board::new(None);
         board.post(&cosigned_checkpoint(5, &[("a", 10), ("b", 10)]));
         board.post(&cosigned_checkpoint(9, &[("a", 20), ("b", 20)]));

@@ -32,8 +32,9 @@ fn a_reminder_is_due_once() {
     assert_eq!(due_between(3_600, 1_800, 1_801), []);
 }
 
+/// An empty period has none at all.
 #[test]
-fn a_short_period_has_no_reminder_in_its_last_minute_and_an_empty_one_has_none() {
+fn a_short_period_has_no_reminder_in_its_last_minute() {
     assert_eq!(due_between(600, 0, 599).len(), 2);
     assert_eq!(reminders(&period(5, 5)), []);
 }

@@ -15,8 +15,9 @@ fn block(height: u64, number: u8) -> BlockRef {
     BlockRef { height, hash: hash(number) }
 }
 
+/// Each step goes to the block before.
 #[test]
-fn a_trail_steps_back_to_the_block_before_and_at_last_to_the_birth_height() {
+fn a_trail_steps_back_as_far_as_the_birth_height() {
     let mut trail = Trail::from_birth(5);
     assert_eq!(trail.next(), 5);
     trail.push(block(300, 1));

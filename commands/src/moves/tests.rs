@@ -129,7 +129,7 @@ fn alarm(step: Step) -> String {
 }
 
 #[test]
-fn a_key_is_retired_even_if_its_wallet_keeps_too_little_for_a_move() {
+fn a_remainder_too_small_to_move_does_not_prevent_retirement() {
     let state = rotated(20_000);
     let first = step_with(&state, None, &Memory::default());
     assert!(matches!(first, Step::AskPrice(network) if network == NETWORK));
@@ -139,8 +139,9 @@ fn a_key_is_retired_even_if_its_wallet_keeps_too_little_for_a_move() {
     assert_eq!(swept(next(&state, 900)).intent.fee_cap, Amount::new(952));
 }
 
+/// The limit is the approved cost.
 #[test]
-fn an_alarm_says_whether_one_move_or_all_together_cost_more_than_approved() {
+fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
     let mut state = rotated(100_000);
     assert!(alarm(next(&state, 1_001)).contains("higher fee_cap"));
     let requested = swept(next(&state, 1_000));

@@ -196,7 +196,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_move_to_the_colder_wallet_spends_no_utxo_that_it_does_not_need() {
+    fn a_move_to_the_colder_wallet_spends_only_the_utxos_it_needs() {
         let coins = (0..).zip([50, 30, 20, 10]).map(|(vout, amount)| {
             let outpoint = OutPoint { txid: "ab".into(), vout };
             Coin::new(outpoint, Amount::new(amount), AddressPath::OWN)

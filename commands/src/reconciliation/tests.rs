@@ -347,8 +347,9 @@ fn a_surplus_names_its_address_unless_there_are_several() {
 }
 
 /// Tests copy two addresses at a time.
+/// Items are expected where the log has them, and where their client can get them.
 #[test]
-fn items_are_looked_for_where_the_log_has_them_and_where_their_client_can_get_them() {
+fn items_are_looked_for_wherever_they_are_expected() {
     let mut book = Book::on(Network::ETHEREUM_DEV);
     let item = |text: &str| text.parse::<Asset>().unwrap();
     let seventh = item("ethereum-dev/bayc#7");
@@ -437,8 +438,9 @@ fn counters_count_the_state() {
     assert_eq!(counted.get("transfers"), Some(&Amount::ZERO));
 }
 
+/// It lacks liquidity if it can send less than a tenth of its money, or receive nothing.
 #[test]
-fn our_own_node_needs_a_channel_if_it_can_send_under_a_tenth_or_receive_nothing() {
+fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
     let lacks = |total, can_send, can_receive| {
         let [total, can_send, can_receive] = [total, can_send, can_receive].map(Amount::new);
         let node = "02ab".parse().unwrap();

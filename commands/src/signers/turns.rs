@@ -116,7 +116,7 @@ mod tests {
     /// Up to `threshold - 1` signers spoil every session that they are in, and nothing shows which
     /// ones.
     #[test]
-    fn undetected_cheats_cannot_block_a_key_with_enough_honest_holders() {
+    fn undetected_cheats_cannot_block_enough_honest_holders() {
         for (count, threshold) in [(3, 2), (5, 3), (7, 4)] {
             let holders = signers(count);
             for cheats in subsets(&holders, threshold - 1) {

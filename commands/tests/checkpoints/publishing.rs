@@ -153,7 +153,7 @@ async fn a_witness_that_cosigned_another_size_gets_a_proof_from_there() {
 }
 
 #[tokio::test]
-async fn a_witness_that_cosigned_more_than_the_log_has_raises_an_alarm() {
+async fn a_witness_that_is_ahead_of_the_log_raises_an_alarm() {
     let world = World::found().await;
     let publisher = world.publish(on_demand());
     let further = TreeHead { size: 1000, root: Digest([9; 32]) };
@@ -174,8 +174,9 @@ async fn a_witness_that_cosigned_more_than_the_log_has_raises_an_alarm() {
     );
 }
 
+/// This holds even if the other witnesses are enough.
 #[tokio::test]
-async fn a_silent_witness_is_reported_until_it_is_back_even_if_the_others_are_enough() {
+async fn a_silent_witness_is_reported_until_it_is_back() {
     let world = World::found().await;
     let publisher = world.publish(often());
     world.witnesses[0].set_mood(Mood::Away);

@@ -78,8 +78,9 @@ async fn an_altered_saved_checkpoint_is_refused() {
 }
 
 /// A quorum may have named other witnesses since. The server must start nevertheless.
+/// The checkpoint isn't shown.
 #[tokio::test]
-async fn a_saved_checkpoint_that_no_longer_counts_is_compared_but_not_shown() {
+async fn a_saved_checkpoint_that_no_longer_counts_is_only_compared() {
     let world = World::found().await;
     let publisher = world.publish(on_demand());
     publisher.publish(1).await.unwrap();

@@ -31,7 +31,7 @@ async fn open_and_approved_transfers_have_a_deadline() {
 }
 
 #[tokio::test]
-async fn an_approved_transfer_ends_at_once_when_an_approval_no_longer_counts() {
+async fn a_transfer_ends_at_once_when_an_approval_no_longer_counts() {
     let institution = Institution::found().await;
     let desk = institution.funded(ETH, &[1_000]).await;
     let house = &institution.house;

@@ -154,7 +154,7 @@ async fn a_wallet_can_be_emptied_if_the_amount_includes_the_fee() {
 
 /// Custodians would have to visit the signers again before these could sign a higher fee.
 #[tokio::test]
-async fn a_payment_out_of_a_cold_wallet_offers_more_within_the_fee_cap() {
+async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
     let institution = Institution::found().await;
     let ltc = institution.funded(LTC, &[3_000_000]).await;
     let eth = institution.funded(ETH, &[GWEI * GWEI]).await;
@@ -175,8 +175,9 @@ async fn a_payment_out_of_a_cold_wallet_offers_more_within_the_fee_cap() {
     assert_eq!(fee(&eth, cap, &market, Tier::Cold), cap);
 }
 
+/// The quarter is added to what it needs now.
 #[tokio::test]
-async fn a_contract_gets_a_quarter_more_gas_than_it_needs_now_within_the_fee_cap() {
+async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
     let institution = Institution::found().await;
     let eth = institution.funded(ETH, &[GWEI * GWEI]).await;
     let intent = institution.house.intent(&eth, GWEI, 40_000 * 3 * GWEI);
@@ -193,7 +194,7 @@ async fn a_contract_gets_a_quarter_more_gas_than_it_needs_now_within_the_fee_cap
 
 /// On Arbitrum, gas also pays for publishing the transaction.
 #[tokio::test]
-async fn a_payment_gets_the_gas_that_its_network_takes_for_a_plain_one() {
+async fn a_plain_payment_gets_the_gas_that_its_network_takes() {
     let institution = Institution::found().await;
     let eth = institution.funded(ETH, &[10 * GWEI * GWEI]).await;
     let intent = institution.house.intent(&eth, GWEI, 1_000_000 * GWEI);
@@ -232,7 +233,7 @@ async fn gas_is_lowered_to_the_cap_unless_that_is_below_the_base_fee() {
 }
 
 #[tokio::test]
-async fn a_plan_waits_for_utxos_of_other_transfers_but_not_for_missing_funds() {
+async fn a_plan_waits_for_reserved_utxos_but_not_for_missing_funds() {
     let institution = Institution::found().await;
     let ltc = institution.funded(LTC, &[1_000_000, 2_000_000]).await;
     let first = institution.house.transfer(&ltc, 1_900_000, 10_000).await;
@@ -264,8 +265,9 @@ async fn a_payment_that_needs_too_many_utxos_says_so() {
 }
 
 /// If the server has reported a cancellation falsely, this payment is then invalid, and nobody is paid twice.
+/// If necessary, the plan waits for what the cancellations return.
 #[tokio::test]
-async fn a_plan_spends_what_the_accounts_cancellations_returned_or_waits_for_it() {
+async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let institution = Institution::found().await;
     let ltc = institution.funded(LTC, &[1_000_000, 2_000_000]).await;
     let intent = institution.house.intent(&ltc, 900_000, 100_000);
@@ -343,7 +345,7 @@ async fn the_ledger_accepts_one_of_two_plans_for_the_same_utxo() {
 }
 
 #[tokio::test]
-async fn the_ledger_accepts_one_of_two_plans_for_the_same_account_nonce() {
+async fn only_one_of_two_plans_for_an_account_nonce_is_accepted() {
     let institution = Institution::found().await;
     let eth = institution.funded(ETH, &[100 * GWEI * GWEI]).await;
     let intent = institution.house.intent(&eth, GWEI, GWEI * GWEI);

@@ -32,8 +32,9 @@ async fn reason(worker: &Worker, transfer: TransferId) -> String {
     }
 }
 
+/// It accepts new ones too.
 #[tokio::test]
-async fn the_job_continues_old_transfers_after_a_restart_and_accepts_new_ones() {
+async fn the_job_continues_old_transfers_after_a_restart() {
     let institution = Institution::found().await;
     let desk = institution.funded(ETH, &[1_000]).await;
     let before = institution.house.transfer(&desk, 10, 5).await;

@@ -7,7 +7,7 @@ use strongroom_commands::worker::{Job as _, Next};
 use strongroom_domain::{Command, DepositId, Network};
 
 #[tokio::test]
-async fn a_client_who_owes_after_a_reorganisation_raises_an_alarm_until_a_deposit_covers_it() {
+async fn a_shortfall_raises_an_alarm_until_a_deposit_covers_it() {
     let institution = Institution::found().await;
     let desk = institution.funded(Network::ETHEREUM_DEV, &[1_000]).await;
     let house = &institution.house;

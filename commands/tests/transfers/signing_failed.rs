@@ -18,7 +18,7 @@ const C: SignerId = SignerId(Uuid::from_u128(3));
 const HOLDERS: [SignerId; 3] = [A, B, C];
 
 #[test]
-fn a_refusal_is_recorded_unless_it_is_temporary_or_about_the_log() {
+fn a_refusal_is_recorded_unless_temporary_or_about_the_log() {
     for rule in Rule::ALL {
         let refusal = Refusal::new(*rule, "reason");
         let failure = signer_failure(A, Reply::Refused(refusal.clone()));
@@ -207,7 +207,7 @@ fn an_unreachable_signer_is_replaced_after_the_second_failure() {
 }
 
 #[test]
-fn a_wait_names_the_missing_signers_unless_the_approval_has_expired() {
+fn a_wait_names_the_missing_signers_until_the_approval_expires() {
     let nobody = BTreeSet::new();
     let unable_signers = unable_signers(&[A].into());
     let waits = failed(&nobody, &unable_signers, None);

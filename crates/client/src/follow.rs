@@ -201,7 +201,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_accounting_system_decides_about_the_transfer_in_the_statement() {
+    fn the_accounting_system_decides_about_the_stated_transfer() {
         let statement = "PAY           0.00100001 LTC (100001 litoshi)\nTo:           rltc1qexchange\n\
                          For account:  a-20, known as Jonas\nTransfer:     t-101\n";
         let transaction = json!({

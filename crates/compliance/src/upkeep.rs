@@ -423,7 +423,7 @@ mod tests {
 
     /// Messages about a client's payments belong to other subjects.
     #[test]
-    fn an_order_to_keep_a_clients_data_also_keeps_what_is_around_the_client() {
+    fn an_order_to_keep_data_covers_what_is_around_the_client() {
         let folder = tempfile::tempdir().unwrap();
         let (store, _, now) = store(folder.path());
         let client = ClientId(Uuid::from_u128(5));

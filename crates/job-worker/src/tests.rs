@@ -76,8 +76,9 @@ fn unavailable() -> Result<Next, StepError> {
     Err(StepError::Unavailable("no answer".to_owned()))
 }
 
+/// It raises one alarm.
 #[tokio::test(start_paused = true)]
-async fn an_unavailable_service_is_retried_without_limit_and_raises_one_alarm() {
+async fn an_unavailable_service_is_retried_without_limit() {
     let (worker, steps) = start(10, |_, _| unavailable());
     sleep(Duration::from_mins(9)).await;
     assert!(worker.handle().alarms().is_empty());
@@ -94,8 +95,9 @@ async fn an_unavailable_service_is_retried_without_limit_and_raises_one_alarm() 
     assert_eq!(worker.handle().fatal_error(), None);
 }
 
+/// The other items continue.
 #[tokio::test(start_paused = true)]
-async fn an_item_that_always_fails_is_set_aside_and_the_others_continue() {
+async fn an_item_that_always_fails_is_set_aside() {
     let panics_or_continues = |item, step| match (item, step) {
         (3, _) => panic!("a bug that affects one item"),
         (_, 1..100) => Ok(Next::Continue),

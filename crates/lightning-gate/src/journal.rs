@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_orders_for_one_payment_the_second_begins_only_after_the_first_failed() {
+    fn a_second_order_for_a_payment_waits_until_the_first_failed() {
         let (_folder, journal) = journal();
         let begin = |id: &str| journal.begin(id, id.as_bytes(), "hash").unwrap();
         assert_eq!(begin("first"), None);

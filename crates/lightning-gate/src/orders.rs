@@ -540,8 +540,9 @@ mod tests {
         assert_eq!(paid(HASH), OrderState::Lost);
     }
 
+    /// A payment in flight says when it ends.
     #[test]
-    fn a_payment_in_flight_says_when_it_ends_and_an_officer_hears_if_it_does_not() {
+    fn an_officer_hears_of_an_overdue_payment_in_flight() {
         for (htlcs, expected) in
             [(htlc("IN_FLIGHT", &Value::Null), "Bitcoin block 288"), (json!([]), "a route")]
         {
@@ -557,7 +558,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_has_failed_only_if_lnd_knows_the_result_of_each_attempt() {
+    fn a_payment_fails_only_if_lnd_knows_how_each_attempt_ended() {
         let failure = |code: &str, source: u32| {
             htlc("FAILED", &json!({ "code": code, "failure_source_index": source }))
         };

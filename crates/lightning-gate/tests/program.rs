@@ -25,8 +25,9 @@ fn refusal(home: &Path, url: &str, mode: u32) -> String {
     [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
 }
 
+/// It must belong to the operator alone.
 #[test]
-fn the_credential_is_sent_to_no_other_machine_and_must_be_the_operators_alone() {
+fn the_credential_is_sent_to_no_other_machine() {
     let home = tempfile::tempdir().unwrap();
     for (url, mode, reason) in [
         ("https://10.0.0.1:8080", 0o600, "on this machine"),

@@ -423,8 +423,9 @@ mod tests {
         }
     }
 
+    /// Trailing zeros are grey.
     #[test]
-    fn trailing_zeros_are_grey_and_decimals_are_grouped_from_the_right() {
+    fn decimals_are_grouped_from_the_right() {
         let digits = |fraction| -> Vec<_> {
             decimals(fraction).into_iter().map(|part| (part.class, part.text)).collect()
         };

@@ -151,8 +151,9 @@ mod tests {
         assert_eq!((shown.lines.len(), shown.left_out), (MAX_LINES, 1));
     }
 
+    /// It warns when it is nearly full.
     #[test]
-    fn a_limit_says_what_is_used_of_it_and_warns_when_it_is_nearly_full() {
+    fn a_limit_says_how_much_of_it_is_used() {
         let shown = |unit: &str, used: &str, is_incomplete| {
             markup(&Limits::new(vec![line(unit, used, is_incomplete)])).0
         };

@@ -48,8 +48,9 @@ fn people(file: &File) -> Vec<(&str, Vec<&str>, Vec<u16>)> {
     people.collect()
 }
 
+/// It gives names, years of birth and its date.
 #[test]
-fn every_publishers_file_gives_names_years_of_birth_and_its_date() {
+fn the_file_of_every_publisher_is_read() {
     let un = read("un", UN).unwrap();
     assert_eq!(un.published, Some(day("2026", "2", "27").unwrap()));
     assert_eq!(un.entries.len(), 5);
@@ -113,7 +114,7 @@ fn a_file_that_is_cut_or_something_else_is_refused() {
 
 /// Many of the list's labels are wrong: of 26 addresses under USDT, 11 are Tron's and 7 Bitcoin's.
 #[test]
-fn every_listed_address_of_our_networks_is_found_whatever_its_label() {
+fn listed_addresses_of_our_networks_are_found_under_any_label() {
     let unserved = ["BTG", "DASH", "XMR", "XRP", "XVG", "ZEC"];
     let mut recognised = 0;
     for line in OFAC_ADDRESSES.lines().skip(1) {

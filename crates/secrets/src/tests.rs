@@ -194,8 +194,9 @@ fn sealed_files_open_only_in_their_own_directory() {
     assert!(matches!(elsewhere.open_file(&path, "c"), Err(SealError::Foreign { .. })));
 }
 
+/// It must be as this program wrote it.
 #[test]
-fn a_snapshot_is_read_only_as_this_program_wrote_it_and_for_the_same_purpose() {
+fn a_snapshot_is_read_only_unchanged_and_for_its_own_purpose() {
     let home = tempdir().unwrap();
     let other = tempdir().unwrap();
     let path = home.path().join("snapshot");

@@ -98,8 +98,9 @@ fn a_hold_is_covered_and_placed_once_in_the_accounts_asset() {
     given::<Account>(history).when(place(1, 1)).then_refused(Rule::HoldState);
 }
 
+/// It frees the rest.
 #[test]
-fn a_posted_hold_takes_no_more_than_it_set_aside_and_frees_the_rest() {
+fn a_posted_hold_takes_no_more_than_it_set_aside() {
     let history = [opened(), deposited(100), held(1, 60)];
     given::<Account>(history.clone()).when(post(1, 50, 11)).then_refused(Rule::HoldState);
     given::<Account>(history.clone()).when(post(2, 1, 0)).then_refused(Rule::HoldState);
@@ -178,7 +179,7 @@ fn a_hold_is_settled_once() {
 }
 
 #[test]
-fn a_reversal_takes_what_is_available_and_the_rest_is_a_shortfall() {
+fn a_reversal_beyond_what_is_available_leaves_a_shortfall() {
     let history = [opened(), deposited(100), held(1, 60)];
     given::<Account>(history).when(reverse(100)).then([posted(&[
         (CLIENT, CUSTODY, 40, Purpose::Reversal),

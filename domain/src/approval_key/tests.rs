@@ -104,8 +104,9 @@ fn client_data_that_differs_in_anything_is_refused() {
     assert!(!passkey().verify(TEXT, &asserted(authenticator_data(RP, FLAGS), &long)));
 }
 
+/// It must name the relying party, and have verified the person.
 #[test]
-fn an_authenticator_must_name_the_relying_party_and_have_verified_the_person() {
+fn an_authenticator_must_confirm_the_relying_party_and_person() {
     let with = |data| passkey().verify(TEXT, &asserted(data, &client_data()));
     assert!(!with(authenticator_data("evil.test", FLAGS)));
     assert!(!with(authenticator_data("approve.custody.example", FLAGS)));
@@ -124,7 +125,7 @@ fn an_authenticator_must_name_the_relying_party_and_have_verified_the_person() {
 }
 
 #[test]
-fn the_signature_covers_the_authenticator_data_and_the_client_data() {
+fn the_signature_covers_the_authenticator_and_client_data() {
     let Evidence::Assertion { authenticator_data, client_data, signature } = valid_assertion()
     else {
         unreachable!()
@@ -196,8 +197,9 @@ fn each_kind_of_key_accepts_only_its_own_kind_of_evidence() {
     assert!(!key.verify(TEXT, &valid_assertion()));
 }
 
+/// A key's origin must belong to the relying party.
 #[test]
-fn only_valid_keys_whose_origin_belongs_to_the_relying_party_are_enrolled() {
+fn only_valid_keys_of_the_relying_party_are_enrolled() {
     let with = |credential: usize, rp_id: &str, origin: &str| {
         let rp_id = rp_id.to_owned();
         let origin = origin.to_owned();

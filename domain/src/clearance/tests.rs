@@ -54,8 +54,9 @@ fn after_officers_cleared_it_the_server_can_only_refuse() {
     with().when(Command(refused.clone())).then([refused.into()]);
 }
 
+/// Both its own period and the age that a rule accepts limit it.
 #[test]
-fn an_answer_counts_for_its_period_and_up_to_the_age_that_a_rule_accepts() {
+fn an_answer_counts_only_while_it_is_recent_enough() {
     let newest = NewestAnswer::from(&by_server(Verdict::Clear, 5));
     assert!(newest.clears(50, at(55)));
     assert!(!newest.clears(50, at(56)));
@@ -77,7 +78,7 @@ fn a_check_has_one_spelling() {
 
 /// Otherwise an answer about one could count for the other.
 #[test]
-fn a_transfer_and_a_deposit_with_the_same_id_have_different_clearances() {
+fn a_transfer_and_a_deposit_with_one_id_share_no_clearance() {
     let deposit = About::Deposit(DepositId(Uuid::from_u128(1)));
     assert_ne!(about().id(), deposit.id());
 }

@@ -77,7 +77,7 @@ fn a_deposit_is_not_credited_before_its_chain_lets_it_be_spent() {
 }
 
 #[test]
-fn a_reorganised_deposit_is_neither_credited_nor_reorganised_again() {
+fn a_reorganised_deposit_is_not_credited_or_reorganised_again() {
     let history = [seen(1).into(), reorganised()];
     given::<Deposit>(history.clone()).when(credit(9)).then_refused(Rule::DepositState);
     given::<Deposit>(history).when(Command::Reorganise).then_refused(Rule::DepositState);

@@ -105,8 +105,9 @@ fn an_officer_has_two_freezes_of_the_same_thing_at_most() {
     frozen.when(Command::Set(of_another.clone())).then([of_another.into()]);
 }
 
+/// A freeze also needs a reason.
 #[test]
-fn a_freeze_needs_a_reason_and_is_lifted_only_while_it_is_in_force() {
+fn a_freeze_is_lifted_only_while_it_is_in_force() {
     given::<Freezes>([])
         .when(Command::Lift { freeze: freeze(1), proposal: PROPOSAL })
         .then_refused(Rule::FreezeState);

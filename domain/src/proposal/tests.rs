@@ -143,7 +143,7 @@ fn open(opened: &Opened) -> Command {
 }
 
 #[test]
-fn a_proposal_is_opened_once_for_people_who_can_reach_its_quorum() {
+fn a_proposal_is_opened_once_and_with_a_reachable_quorum() {
     let question = opened(2, &[2, 3, 4]);
     given::<Proposal>([]).when(open(&question)).then([question.clone().into()]);
     given::<Proposal>([question.clone().into()]).when(open(&question)).then_refused(Rule::IdTaken);

@@ -84,8 +84,9 @@ fn no_more_is_credited_than_a_chain_has_beyond_the_log() {
     less.when(Command::Credit(credited(1, 5))).then_refused(Rule::DifferenceState);
 }
 
+/// The same amount can arrive again.
 #[test]
-fn a_difference_is_credited_once_and_the_same_amount_can_arrive_again() {
+fn a_difference_is_credited_once() {
     let closed = || given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 5).into()]);
     closed().when(Command::Credit(credited(1, 5))).then_refused(Rule::DifferenceState);
     closed().when(Command::Resolve(resolved(1))).then_refused(Rule::DifferenceState);
@@ -94,7 +95,7 @@ fn a_difference_is_credited_once_and_the_same_amount_can_arrive_again() {
 }
 
 #[test]
-fn the_rest_after_a_credit_is_recorded_unless_it_was_explained_before() {
+fn the_rest_after_a_credit_is_recorded_unless_already_explained() {
     let part = given::<Reconciliation>([found(1, 10, 15).into(), credited(1, 3).into()]);
     part.when(Command::Find(found(2, 13, 15))).then([found(2, 13, 15).into()]);
     let explained = given::<Reconciliation>([

@@ -70,8 +70,9 @@ fn each_group_counts_only_its_own_transfers() {
     }
 }
 
+/// Final transfers still count.
 #[test]
-fn transfers_that_came_to_nothing_stop_counting_and_final_ones_do_not() {
+fn transfers_that_came_to_nothing_stop_counting() {
     let mut usage = Usage::default();
     usage.count(requested(1, at(100), 7));
     usage.count(requested(2, at(101), 11));
@@ -82,8 +83,9 @@ fn transfers_that_came_to_nothing_stop_counting_and_final_ones_do_not() {
     assert!(!usage.counts(TransferId(id(1))) && !usage.counts(TransferId(id(2))));
 }
 
+/// This holds in every asset.
 #[test]
-fn only_transfers_before_a_counted_one_are_added_up_in_every_asset() {
+fn only_transfers_before_a_counted_one_are_added_up() {
     let mut usage = Usage::default();
     for (n, asset) in [(1, ETH), (2, LTC), (3, ETH), (4, LTC)] {
         usage.count(Requested { asset, ..requested(n, at(100), 1) });

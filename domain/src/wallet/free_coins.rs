@@ -263,7 +263,7 @@ mod tests {
     }
 
     #[test]
-    fn a_payment_of_a_token_is_planned_with_utxos_that_have_it_and_others_for_the_fee() {
+    fn a_token_payment_gets_utxos_for_the_token_and_for_the_fee() {
         let usdx: Asset = "cardano/usdx".parse().unwrap();
         let mut free = FreeCoins::default();
         for units in 1..=5_000 {

@@ -168,7 +168,7 @@ fn a_utxo_is_reserved_once() {
 }
 
 #[test]
-fn only_the_transfer_that_reserved_utxos_can_release_or_spend_them() {
+fn only_the_reserving_transfer_can_release_or_spend_utxos() {
     let history = coins([added(1), reserve(1, &[1]).into()]);
     let release = |n| Command::Release { transfer: transfer(n) };
     let spend = |n| Command::Spend { transfer: transfer(n), spent: Sums::new() };
@@ -186,7 +186,7 @@ fn only_the_transfer_that_reserved_utxos_can_release_or_spend_them() {
 }
 
 #[test]
-fn a_utxo_that_a_reorganisation_removed_is_not_free_after_its_release() {
+fn a_release_does_not_free_a_utxo_that_a_reorganisation_removed() {
     let removed = || WalletEvent::from(CoinRemoved { outpoint: outpoint(1) });
     let history = coins([added(1), reserve(1, &[1]).into(), removed()]);
     given::<Wallet>(history.clone()).when(Command::RemoveCoin(outpoint(1))).then_nothing();
@@ -229,8 +229,9 @@ fn left(wallet: &Wallet) -> (u128, u128, u64) {
     (ether.free().units(), ether.held().units(), balance.lowest_nonce())
 }
 
+/// The reserved amount doesn't decide it.
 #[test]
-fn the_balance_shrinks_by_what_the_chain_took_and_not_by_what_was_reserved() {
+fn the_balance_shrinks_by_what_the_chain_took() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     for spent in [30, 41] {
         let used = AccountNonceUsed { transfer: transfer(1), spent: wei(spent) };
@@ -261,8 +262,9 @@ fn nonces_that_others_have_used_are_skipped() {
     assert_eq!(last.map_err(|refusal| refusal.rule), Err(Rule::WalletReserved));
 }
 
+/// The rest is free.
 #[test]
-fn reserved_utxos_that_others_have_spent_are_gone_and_the_rest_is_free() {
+fn reserved_utxos_that_others_have_spent_are_gone() {
     let history = coins([added(1), added(2), reserve(1, &[1, 2]).into()]);
     let lose = |n: &[u8]| Command::Lose {
         transfer: transfer(1),
@@ -283,7 +285,7 @@ fn reserved_utxos_that_others_have_spent_are_gone_and_the_rest_is_free() {
 }
 
 #[test]
-fn a_reservation_is_restored_if_a_reorganisation_undoes_its_transaction() {
+fn a_reorganisation_restores_the_reservation_of_a_transaction() {
     let restore = |spent| ReservationRestored { transfer: transfer(1), spent };
     let coins_spent = CoinsSpent { transfer: transfer(1) };
     let history = coins([added(1), reserve(1, &[1]).into(), coins_spent.into()]);
@@ -304,8 +306,9 @@ fn a_reservation_is_restored_if_a_reorganisation_undoes_its_transaction() {
     assert_eq!(left(&wallet), (70, 30, 1));
 }
 
+/// This works only on networks without account nonces.
 #[test]
-fn without_account_nonces_the_own_address_can_pay_for_a_clients_token() {
+fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
     let sol = Network::SOLANA.native_asset();
     let client = AddressPath::deposit(1);
     let usdc: Asset = "solana/usdc".parse().expect("an asset");
@@ -339,7 +342,7 @@ fn without_account_nonces_the_own_address_can_pay_for_a_clients_token() {
 }
 
 #[test]
-fn a_token_and_its_fee_are_reserved_together_and_spent_separately() {
+fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let usdc: Asset = "ethereum-dev/usdc".parse().expect("an asset");
     let both = |token, fee| Sums::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
     let reserve = |sums| AccountNonceReserved { sums, ..nonce(1, 0, 0) };

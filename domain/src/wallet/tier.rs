@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wallet_is_cold_if_neither_connected_machines_nor_blind_devices_can_sign() {
+    fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
         for (holders, tier) in [
             (holders(2, 3, 0, 0), Tier::Hot),
             (holders(2, 1, 0, 2), Tier::Cold),
@@ -204,7 +204,7 @@ mod tests {
     /// Tries every way to split malicious parties between witnesses and participants. Connected
     /// signers are both.
     #[test]
-    fn to_be_paid_twice_an_attacker_needs_as_many_malicious_parties_as_signatures() {
+    fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
         for all in 1..=7 {
             for needed in 1..=all {
                 for connected in 0..all {

@@ -173,8 +173,9 @@ fn only_the_approved_payment_can_confirm() {
     book.refused(Command::ConfirmTransfer { transfer, confirmed, change }, Rule::FeeCap);
 }
 
+/// These are the signers that any of its attempts named.
 #[test]
-fn a_transfer_fails_only_once_every_signer_that_an_attempt_named_has_abstained() {
+fn a_transfer_fails_only_once_all_named_signers_have_abstained() {
     let mut book = Book::funded();
     book.start_signing(1, LTC_WALLET, 1_000);
     let promise = |n: u8| abstention(1, signer(n));
@@ -204,8 +205,9 @@ fn a_transfer_fails_only_once_every_signer_that_an_attempt_named_has_abstained()
     assert_eq!(status(&book, 1), "failed");
 }
 
+/// Its approvals can't be used again.
 #[test]
-fn a_failed_transfer_gives_everything_back_and_burns_its_approvals() {
+fn a_failed_transfer_gives_everything_back() {
     let mut book = Book::funded();
     for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
         book.approve_transfer(n, wallet, 1_000);

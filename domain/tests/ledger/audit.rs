@@ -61,7 +61,7 @@ fn change_comes_from_the_transfers_own_transaction() {
 }
 
 #[test]
-fn a_transfer_that_failed_on_its_chain_costs_no_more_than_its_fee_cap() {
+fn a_transfer_that_failed_on_its_chain_keeps_to_its_fee_cap() {
     let mut book = Book::funded();
     book.start_signing(1, ETH_WALLET, 500_000);
     book.put(signed(1, 1)).unwrap();

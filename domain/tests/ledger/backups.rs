@@ -82,8 +82,9 @@ fn backups_and_drills_are_signed_by_the_signer() {
     book.refused(altered, Rule::KeyBackup);
 }
 
+/// An older report is refused.
 #[test]
-fn a_repeated_report_changes_nothing_and_an_older_one_is_refused() {
+fn a_repeated_report_changes_nothing() {
     let mut book = drilled();
     let history = book.history.len();
     let backed_up = book.state.keys[&FROST_KEY].existing().unwrap().backups[&signer(1)].clone();
@@ -132,8 +133,9 @@ fn a_backup_has_known_officers_and_needs_two() {
     }
 }
 
+/// A backup is current if it is of the present shares.
 #[test]
-fn a_drill_needs_enough_officers_of_a_backup_of_the_present_shares() {
+fn a_drill_needs_enough_officers_of_a_current_backup() {
     let book = drilled();
     let at = book.now.plus_seconds(60);
     let right = || practice(signer(1), at);

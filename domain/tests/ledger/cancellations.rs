@@ -56,8 +56,9 @@ fn pay_from(book: &mut Book, n: u8, transaction: String) {
     book.put(confirm_attempt(n, 1, None, 500, change(n, 1, CHANGE))).unwrap();
 }
 
+/// They do so until they have paid as much.
 #[test]
-fn payments_spend_what_a_cancellation_left_until_they_have_paid_as_much() {
+fn payments_spend_what_a_cancellation_left() {
     let mut book = cancelled_payment_of(2_500);
     let mut left = transaction_id(1, 2);
     for n in 2..=3 {
@@ -72,7 +73,7 @@ fn payments_spend_what_a_cancellation_left_until_they_have_paid_as_much() {
 }
 
 #[test]
-fn after_a_reorganisation_payments_spend_what_took_the_place_of_an_undone_one() {
+fn payments_spend_what_took_the_place_of_a_reorganised_one() {
     // How many further payments of 1 000 must spend it: 1 500 or all of 2 500 are left to pay.
     for (is_cancelled, payments) in [(false, 1), (true, 2)] {
         let mut book = cancelled_payment_of(2_500);
@@ -104,8 +105,9 @@ fn after_a_reorganisation_payments_spend_what_took_the_place_of_an_undone_one() 
     }
 }
 
+/// This happens if others spend what it left.
 #[test]
-fn if_others_spend_what_a_cancellation_left_their_change_takes_its_place() {
+fn change_takes_the_place_of_what_a_cancellation_left() {
     let mut book = cancelled_payment_of(1_000);
     let other = AccountId(Uuid::from_u128(0x22));
     let client = CLIENT;

@@ -92,7 +92,7 @@ fn excess(book: &Book, n: u8, amount: u128, coins: usize) -> MoveRequested {
 }
 
 #[test]
-fn what_is_above_a_ceiling_goes_to_the_colder_wallet_and_nothing_else() {
+fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     let mut book = book_with_ceiling([1_000_000, 600_000, 0]);
     let right = excess(&book, 1, 1_000_000, 2);
     let elsewhere = Intent { destination: address("rltc1qexchange"), ..right.intent.clone() };
@@ -133,7 +133,7 @@ fn what_is_above_a_ceiling_goes_to_the_colder_wallet_and_nothing_else() {
 
 /// Each of the two moves alone would leave enough.
 #[test]
-fn a_stolen_server_cannot_empty_a_wallet_with_several_moves_at_once() {
+fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
     let mut book = book_with_ceiling([1_000_000, 600_000, 0]);
     book.put(Command::RequestMove(excess(&book, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&book, 2, 500_000, 3);
@@ -187,8 +187,9 @@ fn a_wallet_whose_key_is_quarantined_gets_nothing() {
     before.refused(refill(&before, 1, &|_| ()), Rule::InternalMove);
 }
 
+/// The cold wallet pays nobody else.
 #[test]
-fn a_quorum_refills_a_wallet_that_runs_low_and_the_cold_one_pays_nobody_else() {
+fn a_quorum_refills_a_wallet_that_runs_low() {
     let mut book = book_with_ceiling([5_000_000, 3_000_000, 2_000_000]);
     let intent = Intent { wallet: WALLET, ..intent(1, LTC_WALLET, 1_200_000) };
     let proposal = transfer_proposal(1);

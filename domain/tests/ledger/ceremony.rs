@@ -74,7 +74,7 @@ fn a_plan_is_one_that_its_protocol_can_carry_out() {
 }
 
 #[test]
-fn only_participants_publish_and_each_publishes_one_package_a_round() {
+fn only_participants_publish_one_package_each_in_a_round() {
     let mut book = approved();
     book.refused(round_one(FROST_KEY, signer(4)), Rule::SignerState);
     book.put(round_one(FROST_KEY, signer(1))).unwrap();

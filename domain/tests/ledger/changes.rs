@@ -204,8 +204,9 @@ fn the_old_shares_sign_until_every_new_holder_has_its_own() {
     assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::AttemptState);
 }
 
+/// Its number isn't used.
 #[test]
-fn a_failed_change_leaves_the_key_as_it_was_and_its_number_unused() {
+fn a_failed_change_leaves_the_key_as_it_was() {
     let mut book = Book::with_officers();
     book.put(ask(&book, 1, refresh([1, 2]))).unwrap();
     let fail = || Command::FailKeyChange { key: FROST_KEY, reason: "gone".to_owned() };
@@ -408,8 +409,9 @@ fn a_change_has_limited_rounds_and_tries() {
     assert_eq!(change(&book).epoch, epoch + 100);
 }
 
+/// The change is one of a key's shares.
 #[test]
-fn a_stolen_server_cannot_end_a_change_of_shares_or_quarantine_a_signer() {
+fn a_stolen_server_cannot_end_a_change_or_quarantine_a_signer() {
     let mut book = everything();
     let reason = || "so I say".to_owned();
     book.refused(Command::FailKeyChange { key: FROST_KEY, reason: reason() }, Rule::KeyState);

@@ -119,7 +119,7 @@ fn people_need_a_role_for_everything_they_do() {
 /// A signer that cosigns two histories could use its share in both. So two histories may only both
 /// count if as many signers are malicious as it takes to sign.
 #[test]
-fn two_histories_count_only_if_enough_signers_for_the_key_are_malicious() {
+fn two_histories_count_only_if_enough_signers_are_malicious() {
     let charter_with = |signers: usize, outside: usize| {
         let mut charter = charter();
         charter.signers.truncate(signers);

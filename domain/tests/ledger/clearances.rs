@@ -170,7 +170,7 @@ fn signers_refuse_answers_that_are_missing_old_or_not_clear() {
 
 /// A hostile server shows the compliance server a log of its own, in which the transfer is harmless.
 #[test]
-fn an_answer_counts_only_for_the_payment_that_the_compliance_server_saw() {
+fn an_answer_counts_only_for_the_payment_that_compliance_saw() {
     let mut book = book_with_travel_rule();
     let mut shown = book_with_travel_rule();
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -190,7 +190,7 @@ fn answers_of_a_former_compliance_server_do_not_count() {
 }
 
 #[test]
-fn signers_demand_a_check_that_the_policy_added_after_the_approval() {
+fn signers_demand_a_check_that_was_added_after_the_approval() {
     let mut book = book_with_travel_rule();
     signing(&mut book, 1);
     demand(&mut book, "own", Check::Ownership);
@@ -236,12 +236,13 @@ pub(crate) fn ended() -> Book {
 }
 
 #[test]
-fn a_transfer_that_is_not_cleared_ends_with_its_time_or_by_its_maker() {
+fn an_uncleared_transfer_ends_by_expiry_or_by_its_maker() {
     assert_eq!(held(&ended()), 0);
 }
 
+/// It can't answer about anything else.
 #[test]
-fn only_the_compliance_server_answers_and_only_about_what_is_open() {
+fn only_the_compliance_server_answers_open_checks() {
     let mut book = book_with_travel_rule();
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     let right = signed_by_server(&book, book.now, about(1), Verdict::Clear);

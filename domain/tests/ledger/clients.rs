@@ -156,7 +156,7 @@ fn one_officer_can_only_make_a_standing_stricter() {
 }
 
 #[test]
-fn the_compliance_server_only_gives_new_clients_the_lowest_class() {
+fn compliance_only_gives_new_clients_the_lowest_class() {
     let mut book = book_with_client_classes();
     let review_by = book.now.plus_seconds(DAY_S);
     let too_late = review_by.plus_seconds(1);

@@ -275,8 +275,9 @@ fn a_partial_signature_after_a_reorganisation_changes_nothing() {
     assert_eq!(book.put(partial(2, 3)), Ok(vec![]));
 }
 
+/// The cosigner's place must exist.
 #[test]
-fn a_partial_signature_needs_the_current_attempt_and_an_existing_place() {
+fn a_partial_signature_needs_the_current_attempt_and_a_cosigner() {
     let mut book = signing(&[signer(1), signer(2)], 1);
     for (attempt, place) in [(1, 0), (1, 4), (2, 1), (0, 1)] {
         book.refused(partial(attempt, place), Rule::AttemptState);
@@ -295,8 +296,9 @@ fn a_partial_signature_needs_the_current_attempt_and_an_existing_place() {
     );
 }
 
+/// Together they can complete it.
 #[test]
-fn an_attempt_names_as_many_signers_as_can_complete_it_with_the_cosigners() {
+fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     let mut book = wallet_of(&[signer(1), signer(2)], 1);
     book.approve_transfer(1, LTC_WALLET, 1_000);
     let strange: [&[SignerId]; 3] = [&[], &[signer(3)], &[signer(1), signer(1)]];
@@ -316,8 +318,9 @@ fn an_attempt_names_as_many_signers_as_can_complete_it_with_the_cosigners() {
     book.put(attempt(&book, 1, &[])).unwrap();
 }
 
+/// They carry over to the next attempt if it has the same transaction.
 #[test]
-fn partial_signatures_count_for_the_next_attempt_with_the_same_transaction() {
+fn partial_signatures_count_for_a_repeated_transaction() {
     let mut book = signing(&[signer(1), signer(2)], 1);
     book.put(partial(1, 3)).unwrap();
     book.put(attempt(&book, 2, &[signer(2)])).unwrap();
@@ -333,8 +336,9 @@ fn partial_signatures_count_for_the_next_attempt_with_the_same_transaction() {
     assert!(places(&book).is_empty(), "another transaction");
 }
 
+/// It can be cancelled.
 #[test]
-fn a_transfer_with_outside_cosigners_can_be_cancelled_but_never_fails() {
+fn a_transfer_with_outside_cosigners_never_fails() {
     let mut book = signing(&[signer(1), signer(2)], 1);
     book.refused(book.fail(1), Rule::TransferAbstentions);
     let Command::AuthoriseAttempt { transfer: id, attempt, .. } =

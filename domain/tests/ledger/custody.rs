@@ -116,7 +116,7 @@ fn a_deposit_must_match_its_place_and_address() {
 }
 
 #[test]
-fn a_deposit_that_is_reorganised_before_it_is_final_changes_no_balance() {
+fn a_deposit_reorganised_before_it_is_final_changes_no_balance() {
     let mut book = Book::with_wallets();
     let (deposit, mut seen) = seen(LTC_WALLET, 1, 5_000);
     book.put(Command::SeeDeposit { deposit, seen: seen.clone() }).unwrap();
@@ -128,8 +128,9 @@ fn a_deposit_that_is_reorganised_before_it_is_final_changes_no_balance() {
     assert_eq!(totals(&book), (5_000, 0, 0));
 }
 
+/// It can come again.
 #[test]
-fn a_final_deposit_that_is_reorganised_is_taken_back_and_comes_again() {
+fn a_final_deposit_that_is_reorganised_is_taken_back() {
     let mut book = Book::with_wallets();
     let deposit = book.deposit(LTC_WALLET, 1, 5_000);
     book.put(Command::ReorganiseDeposit { deposit }).unwrap();
@@ -139,8 +140,9 @@ fn a_final_deposit_that_is_reorganised_is_taken_back_and_comes_again() {
     assert_eq!(totals(&book), (5_000, 0, 0));
 }
 
+/// The next deposit covers it.
 #[test]
-fn a_spent_deposit_that_is_reorganised_leaves_a_shortfall_for_the_next_one() {
+fn a_spent_deposit_that_is_reorganised_leaves_a_shortfall() {
     let mut book = Book::with_wallets();
     let deposit = book.deposit(LTC_WALLET, 1, 5_000);
     book.start_signing(1, LTC_WALLET, 3_000);

@@ -217,7 +217,7 @@ pub(crate) fn same_text(name: &str, text: &str) {
 }
 
 #[test]
-fn every_command_and_event_has_a_golden_file_and_is_written_as_it_was() {
+fn every_command_and_event_is_written_as_in_its_golden_file() {
     let happened = everything_that_happens();
     for name in names() {
         let today = happened.get(&name).unwrap_or_else(|| panic!("nothing gives {name}"));
@@ -342,8 +342,9 @@ proptest! {
         let _ = Event::decode(which.get(&names()).as_str(), &serde_json::to_vec(&value).unwrap());
     }
 
+    /// It never panics either.
     #[test]
-    fn decoding_never_panics_and_never_takes_one_spelling_for_another(
+    fn decoding_never_takes_one_spelling_for_another(
         which in any::<prop::sample::Index>(),
         at in any::<prop::sample::Index>(),
         byte in any::<u8>(),

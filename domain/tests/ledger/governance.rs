@@ -383,8 +383,9 @@ fn replace_key(book: &mut Book, n: u128) {
     change(book, n + 1, PeopleChange::RemoveKey { person: CAT, key });
 }
 
+/// The answer is signed with the new key.
 #[test]
-fn an_approver_whose_key_was_replaced_answers_again_with_the_new_one() {
+fn an_approver_answers_again_after_their_key_was_replaced() {
     for before in [Answer::Approve, Answer::Decline] {
         let mut book = Book::with_officers();
         book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
@@ -430,7 +431,7 @@ fn people_who_left_the_group_do_not_complete_a_payments_quorum() {
 }
 
 #[test]
-fn a_proposal_ends_at_once_if_too_few_people_can_still_approve_it() {
+fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
     let expire = || Command::ExpireProposal { proposal: transfer_proposal(1) };
     // Two people can still approve it, and one of them leaves.
     let mut open = Book::with_officers();
@@ -577,7 +578,7 @@ fn changes_without_a_quorum_are_refused() {
 }
 
 #[test]
-fn a_proposal_that_lasts_too_long_and_an_answer_without_proof_are_refused() {
+fn an_overlong_proposal_or_an_answer_without_proof_is_refused() {
     let mut book = book_with_policy_delay();
     let proposal = proposal_id(1);
     let expires_at = book.now.plus_seconds(86_400 * 365);

@@ -85,7 +85,7 @@ fn total(book: &Book, asset: Asset) -> u128 {
 
 /// Anybody can make thousands of them and send them all in one transaction.
 #[test]
-fn an_item_costs_us_nothing_unless_the_client_has_an_account_in_it() {
+fn an_item_costs_nothing_unless_the_client_has_an_account_in_it() {
     let mut book = admitting();
     let before = (book.history.len(), serde_json::to_vec(&book.state).unwrap().len());
     for number in 0..1_000 {

@@ -257,7 +257,7 @@ fn node_has(book: &Book) -> u128 {
 }
 
 #[test]
-fn a_refill_is_the_institutions_own_money_and_stays_within_the_ceiling() {
+fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
     let mut book = book_with_empty_node();
     for (account, amount) in [(HOUSE, CEILING + 1), (PAYER, 1_000)] {
         let refill = ask(&book, 1, pays(1, account, VAULT, FILLS, amount));
@@ -341,8 +341,9 @@ fn the_nodes_own_address_belongs_to_the_institution() {
     book.put(first(HOUSE)).unwrap();
 }
 
+/// A rotation can't empty it.
 #[test]
-fn a_node_is_emptied_by_returning_its_money_and_not_by_a_rotation() {
+fn a_node_is_emptied_by_returning_its_money() {
     let mut book = refilled();
     let [fee_cap, fee_total] = [1_000, 2_000].map(Amount::new);
     let rotation =
@@ -361,8 +362,9 @@ fn deposits_count_towards_the_ceiling_before_they_are_credited() {
     receive(&mut book, 5, PAYER_IN_NODE, 40_000).unwrap();
 }
 
+/// Beyond it, only a quorum can credit them.
 #[test]
-fn deposits_that_a_stolen_gate_invents_are_credited_up_to_the_ceiling_and_then_by_a_quorum() {
+fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     let mut book = refilled();
     let refusal = receive(&mut book, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
@@ -421,7 +423,7 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
 }
 
 #[test]
-fn a_channel_costs_the_institution_its_fee_and_a_days_channels_have_a_budget() {
+fn the_institution_pays_for_channels_within_a_daily_budget() {
     let mut book = refilled();
     for (n, to, amount) in [(2, PEER, 300_000), (3, CHANNEL, 0)] {
         book.put(Command::RequestMove(channel(n, to, amount))).unwrap();
@@ -437,8 +439,9 @@ fn a_channel_costs_the_institution_its_fee_and_a_days_channels_have_a_budget() {
     book.put(Command::RequestMove(channel(5, PEER, 1_000))).unwrap();
 }
 
+/// It is free again once that transfer has come to nothing.
 #[test]
-fn an_invoice_belongs_to_one_transfer_until_that_has_come_to_nothing() {
+fn an_invoice_belongs_to_one_transfer_at_a_time() {
     let mut book = refilled();
     let refusal = |book: &Book, n| {
         let again = ask(book, n, invoiced(book, n, 3_600));
@@ -471,8 +474,9 @@ fn a_paid_invoice_is_remembered_until_it_expires() {
 }
 
 /// `chains` checks that its last order is over.
+/// The payment is already signed.
 #[test]
-fn a_signed_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
+fn a_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
     let mut book = refilled();
     book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
     book.approve(transfer_proposal(2), &[ANN, BEN]);
@@ -486,7 +490,7 @@ fn a_signed_payment_that_its_payee_did_not_take_ends_without_a_quorum() {
 }
 
 #[test]
-fn an_invoice_that_expires_before_anybody_can_approve_it_is_refused() {
+fn an_invoice_that_expires_too_soon_for_approval_is_refused() {
     let mut book = refilled();
     for valid_s in [0, 59] {
         let late = ask(&book, 2, invoiced(&book, 2, valid_s));

@@ -212,7 +212,7 @@ fn only_the_compliance_server_reads_lists_and_only_newer_ones() {
 
 /// An entry has limited space.
 #[test]
-fn a_list_in_several_entries_is_current_once_the_last_one_is_there() {
+fn a_list_in_several_entries_is_current_after_the_last_one() {
     let mut book = book_with_sanctions_list();
     let rules = standing_policy(&book).compliance.unwrap().lists;
     book.wait(FRESH_S);
@@ -253,7 +253,7 @@ fn is_credited(book: &Book, deposit: DepositId) -> bool {
 }
 
 #[test]
-fn a_deposit_from_others_is_credited_while_the_lists_are_current() {
+fn a_deposit_from_others_is_credited_while_lists_are_current() {
     let mut book = book_with_sanctions_list();
     let deposit = arrive(&mut book, 9, Some(&[SENDER]));
     assert_eq!(waits_on(&book, deposit), None);
@@ -298,7 +298,7 @@ fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
 
 /// Two officers wanted to return it, and were asked before that.
 #[test]
-fn a_deposit_is_not_returned_by_two_officers_once_its_sender_is_listed() {
+fn two_officers_cannot_return_a_deposit_to_a_listed_sender() {
     let mut book = book_with_sanctions_list();
     let deposit = arrive(&mut book, 9, Some(&[SENDER]));
     let ending = WithheldOutcome::Returned;
@@ -313,7 +313,7 @@ fn a_deposit_is_not_returned_by_two_officers_once_its_sender_is_listed() {
 
 /// Officers need the answers to decide about it.
 #[test]
-fn the_compliance_server_is_asked_about_a_deposit_with_unknown_senders() {
+fn compliance_is_asked_about_a_deposit_with_unknown_senders() {
     let mut book = book_with_sanctions_list();
     demand(&mut book, "travel-rule", Check::TravelRule);
     let deposit = arrive(&mut book, 9, None);

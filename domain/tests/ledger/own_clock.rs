@@ -50,8 +50,9 @@ fn note(late: &mut Late, book: &Book, n: u8, from: Timestamp) {
     late.note(&book.state.usage, requested, Sight { position: n.into(), dated: time, from }, from);
 }
 
+/// Their dates don't matter.
 #[test]
-fn requests_that_arrive_together_count_in_one_window_whatever_their_dates_are() {
+fn requests_that_arrive_together_count_in_one_window() {
     let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
     let mut book =
         book_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, most }));
@@ -90,7 +91,7 @@ fn a_late_request_is_judged_at_the_time_when_it_arrived() {
 }
 
 #[test]
-fn a_late_request_waits_as_long_as_the_signers_own_judgement_says() {
+fn a_late_request_waits_as_long_as_the_signer_itself_judges() {
     let mut book = book_with_rule(rule("all-wait", Delay { seconds: 60 }));
     book.approve_transfer(1, LTC_WALLET, 1_000);
     book.wait(60);

@@ -65,8 +65,9 @@ fn a_transfer_goes_from_request_to_confirmation() {
     assert_eq!(available(&book), 1_800_000 - 500_400);
 }
 
+/// It is recorded nevertheless.
 #[test]
-fn a_request_that_the_policy_refuses_is_recorded_and_holds_nothing() {
+fn a_request_that_the_policy_refuses_holds_nothing() {
     let mut book = Book::funded();
     let refusals = [
         (
@@ -232,8 +233,9 @@ fn only_approvers_of_the_group_can_answer() {
     book.refused(book.answer(transfer_proposal(1), MAKER, Answer::Approve), Rule::MakerChecker);
 }
 
+/// The key must be the approver's own.
 #[test]
-fn an_approval_is_signed_with_the_approvers_own_key_over_this_statement() {
+fn an_approval_needs_the_right_key_and_the_right_statement() {
     let mut book = Book::funded();
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     book.put(book.request(2, LTC_WALLET, 2_000)).unwrap();
@@ -297,8 +299,9 @@ fn a_declined_transfer_releases_its_hold() {
     book.refused(book.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::ProposalNotOpen);
 }
 
+/// The maker can do so only while its proposal is open.
 #[test]
-fn only_the_maker_can_cancel_a_transfer_and_only_while_its_proposal_is_open() {
+fn only_the_maker_can_cancel_a_transfer() {
     let mut book = Book::funded();
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     let cancel = |n, person| Command::CancelProposal { proposal: transfer_proposal(n), person };

@@ -73,7 +73,7 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
 
 /// The policy asks two of the board, without a limit over time.
 #[test]
-fn so_many_programs_cannot_join_a_group_that_they_could_pay_any_sum() {
+fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
     let mut book = Book::funded();
     governance::change(&mut book, 1, PeopleChange::Enrol(program(ONE, "board")));
     let second = people(&book, PeopleChange::Enrol(program(TWO, "board")));

@@ -163,8 +163,9 @@ fn with_a_token() -> Book {
     book
 }
 
+/// Every asset counts.
 #[test]
-fn every_asset_of_a_wallet_counts_and_its_key_signs_once_for_all() {
+fn the_key_of_a_wallet_signs_once_for_all_its_assets() {
     let mut book = with_a_token();
     let usdc = tokens::usdc();
     book.put(Command::CommitReserves(trees(&book))).unwrap();

@@ -369,7 +369,7 @@ fn own_address(book: &mut Book) -> Address {
 }
 
 #[test]
-fn what_sweeps_leave_behind_is_paid_out_after_an_ordinary_approval() {
+fn what_sweeps_leave_is_paid_out_after_an_ordinary_approval() {
     let mut book = ready();
     rotate(&mut book, 1, rotation(LTC_WALLET));
     carry_out(&mut book, 1, LTC_WALLET);
@@ -445,8 +445,9 @@ fn a_rotated_wallet_pays_nobody_and_gives_out_no_address() {
     book.authorised(5, 1).unwrap();
 }
 
+/// It still sweeps late deposits.
 #[test]
-fn a_key_is_retired_once_its_wallet_is_swept_and_still_sweeps_late_deposits() {
+fn a_key_is_retired_once_its_wallet_is_swept() {
     let mut book = ready();
     rotate(&mut book, 1, rotation(LTC_WALLET));
     let retire = Command::RetireKey { wallet: LTC_WALLET };
@@ -468,7 +469,7 @@ fn a_key_is_retired_once_its_wallet_is_swept_and_still_sweeps_late_deposits() {
 }
 
 #[test]
-fn a_token_is_swept_whole_if_the_amount_is_worth_it_by_the_policy() {
+fn a_token_is_swept_whole_if_the_policy_finds_it_worth_it() {
     let mut book = ready();
     tokens::admit(&mut book, "treasury");
     tokens::receive(&mut book, 9, 1_000);

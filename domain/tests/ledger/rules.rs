@@ -180,7 +180,7 @@ fn a_confirmed_transfer_counts_for_the_whole_window() {
 
 /// Only the server says which signed transaction has confirmed, so the payment counts in any case.
 #[test]
-fn a_signed_payment_counts_even_if_the_server_says_it_was_cancelled() {
+fn a_signed_payment_counts_even_if_it_is_reported_as_cancelled() {
     let mut book = book_with_rules([two_a_day()]);
     book.start_signing(1, LTC_WALLET, 1_000);
     book.put(signed(1, 1)).unwrap();
@@ -239,7 +239,7 @@ fn signers_hold_approved_transfers_to_the_present_rules() {
 }
 
 #[test]
-fn a_longer_time_lock_counts_for_transfers_that_were_approved_before() {
+fn a_longer_time_lock_counts_for_transfers_approved_before() {
     let mut book = book_with_rules([]);
     book.start_signing(1, LTC_WALLET, 1_000);
     let wait = rule("all-wait", Delay { seconds: 60 });
@@ -252,7 +252,7 @@ fn a_longer_time_lock_counts_for_transfers_that_were_approved_before() {
 }
 
 #[test]
-fn a_new_destination_cools_off_from_when_its_policy_comes_into_force() {
+fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     let mut book = book_with_rules([]);
     let mut policy = book.state.charter.in_force().unwrap().policy.clone();
     let network = Network::LITECOIN_REGTEST;

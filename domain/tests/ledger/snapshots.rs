@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use strongroom_domain::{Digest, State, audit::Audited};
 
 #[test]
-fn a_state_from_a_snapshot_is_the_replayed_one_after_every_entry() {
+fn a_snapshot_gives_the_replayed_state_after_every_entry() {
     // Most logs begin with the same entries.
     let mut tried = BTreeSet::new();
     for history in histories() {

@@ -44,8 +44,9 @@ fn whoever_vouches_for_a_report_signs_its_hash() {
     same_text("evidence-report.v1.txt", &statement::evidence(LOG, Digest([7; 32])));
 }
 
+/// It also says what the payment waits for.
 #[test]
-fn the_statement_for_a_payment_says_what_is_unusual_and_what_it_waits_for() {
+fn a_payment_statement_says_what_is_unusual() {
     let mut book = Book::with_officers();
     let request = book.request(1, LTC_WALLET, WAITS_ABOVE + 1);
     book.put(request).unwrap();
@@ -59,8 +60,9 @@ fn the_statement_for_a_payment_says_what_is_unusual_and_what_it_waits_for() {
     );
 }
 
+/// It also says that a contract gets it.
 #[test]
-fn the_statement_for_a_payment_says_how_much_arrives_and_that_a_contract_gets_it() {
+fn a_payment_statement_says_how_much_arrives() {
     let mut book = Book::with_officers();
     let Command::RequestTransfer { intent, proposal, maker, expires_at } =
         book.request(1, ETH_WALLET, 5_000)
@@ -128,7 +130,7 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
 }
 
 #[test]
-fn the_statements_for_changes_of_people_name_them_and_their_rights() {
+fn statements_about_people_name_them_and_their_rights() {
     let groups = || [label("treasury")].into();
     let key = ApprovalKey::Ed25519 { key: public(&key_of(EVA.0)) };
     let eva = Person {
@@ -214,8 +216,9 @@ fn the_statements_about_stuck_payments_name_them() {
     same_text("approve-excluded.v1.txt", &asks(&mut foreign, excluded));
 }
 
+/// It also names the client.
 #[test]
-fn the_statement_about_a_difference_names_the_client_and_shows_both_records() {
+fn a_statement_about_a_difference_shows_both_records() {
     let mut book = Book::with_officers();
     let surplus = surplus(&book, 1, 5_000);
     let difference = surplus.difference;

@@ -223,7 +223,7 @@ pub(crate) fn lapsed() -> Book {
 }
 
 #[test]
-fn where_nothing_cancels_a_payment_it_ends_when_its_transactions_have_expired() {
+fn an_uncancellable_payment_ends_when_its_transactions_expire() {
     let book = lapsed();
     assert_eq!((status(&book, 1), held(&book, ETH_WALLET)), ("failed", (600_000, 0)));
     assert!(!book.state.wallets[&ETH_WALLET].holding().unwrap().funds.has_reservations());
@@ -261,7 +261,7 @@ fn a_payment_that_has_expired_still_counts_towards_limits() {
 
 /// Otherwise a stolen server could free the money of a payment that is still valid, with a true story about another one.
 #[test]
-fn no_quorum_is_told_that_others_stopped_a_payment_where_they_can_not() {
+fn others_cannot_be_said_to_stop_a_payment_where_nobody_can() {
     let mut book = Book::on(Network::TRON);
     pay_and_broadcast(&mut book, 1, ETH_WALLET);
     let others = ask(&book, 1, excluded(1, txid(9), Vec::new()));
@@ -306,8 +306,9 @@ fn any_signed_transaction_can_confirm_and_its_fee_is_charged() {
     }
 }
 
+/// Its hold stays.
 #[test]
-fn a_payment_with_a_signed_attempt_never_fails_and_its_hold_stays() {
+fn a_payment_with_a_signed_attempt_never_fails() {
     let mut book = Book::funded();
     pay_and_broadcast(&mut book, 1, LTC_WALLET);
     book.put(pay(&book, 1, 2, 600)).unwrap();
@@ -384,7 +385,7 @@ fn a_cancellation_on_an_account_may_cost_less_than_the_payment() {
 }
 
 #[test]
-fn a_higher_fee_cap_without_cover_is_refused_with_the_last_approval() {
+fn an_uncovered_higher_fee_cap_is_refused_at_the_last_approval() {
     let mut book = Book::funded();
     book.put(book.request(1, LTC_WALLET, 999_000)).unwrap();
     book.approve(transfer_proposal(1), &[ANN, BEN]);
@@ -482,7 +483,7 @@ fn a_nonce_that_nobody_waits_for_is_released() {
 }
 
 #[test]
-fn a_reorganised_payment_stays_set_aside_until_its_chain_decides_again() {
+fn a_reorganised_payment_stays_held_until_its_chain_decides() {
     for (wallet, back) in [(LTC_WALLET, 7_000), (ETH_WALLET, 0)] {
         let mut book = Book::funded();
         pay_and_broadcast(&mut book, 1, wallet);
@@ -527,8 +528,9 @@ fn a_payments_change_is_added_only_once() {
     book.refused(twice(), Rule::WalletState);
 }
 
+/// The higher fee is that of another attempt.
 #[test]
-fn after_a_reorganisation_the_institution_pays_another_attempts_higher_fee() {
+fn the_institution_pays_a_higher_fee_after_a_reorganisation() {
     let mut book = Book::funded();
     pay_and_broadcast(&mut book, 1, ETH_WALLET);
     book.put(pay(&book, 1, 2, 600)).unwrap();
@@ -541,8 +543,9 @@ fn after_a_reorganisation_the_institution_pays_another_attempts_higher_fee() {
     assert_eq!(balance(&book).of(ETH).amount, Amount::new(1_800_000 - 1_600));
 }
 
+/// The higher amount is that of another attempt.
 #[test]
-fn after_a_reorganisation_the_institution_pays_another_attempts_higher_amount() {
+fn the_institution_pays_a_higher_amount_after_a_reorganisation() {
     let mut book = with_its_fee(ETH_WALLET, 1_900);
     for (attempt, fee) in [(1, 500), (2, 900)] {
         book.put(pay(&book, 1, attempt, fee)).unwrap();
@@ -559,8 +562,9 @@ fn after_a_reorganisation_the_institution_pays_another_attempts_higher_amount() 
     assert_eq!(book.debit_balance(LedgerAccount::Fees(ETH_WALLET)), 500);
 }
 
+/// The institution paid it for a reorganised payment.
 #[test]
-fn the_client_does_not_get_what_the_institution_paid_for_a_reorganised_payment() {
+fn the_client_does_not_get_what_the_institution_paid() {
     let mut book = Book::funded();
     pay_and_broadcast(&mut book, 1, ETH_WALLET);
     book.put(pay(&book, 1, 2, 600)).unwrap();
@@ -643,8 +647,9 @@ fn payments_skip_nonces_that_others_have_used() {
     assert_eq!(balance(&book).reserved[&transfer(2)].account_nonce, Some(5));
 }
 
+/// The client pays no more than was approved.
 #[test]
-fn the_policy_limits_a_cancellations_cost_and_the_client_pays_no_more_than_approved() {
+fn the_policy_limits_the_cost_of_a_cancellation() {
     let mut book = Book::funded();
     crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         policy.cancellation_fees.insert(Network::ETHEREUM_DEV, Amount::new(6_000));
@@ -683,7 +688,7 @@ fn the_approval_of_a_cancellation_ends_with_its_payment() {
 }
 
 #[test]
-fn a_payment_can_be_abandoned_again_if_the_first_approval_expired() {
+fn an_abandonment_can_be_repeated_if_its_approval_expired() {
     let mut book = Book::funded();
     pay_and_broadcast(&mut book, 1, ETH_WALLET);
     propose_and_approve(&mut book, 1, abandon(1));

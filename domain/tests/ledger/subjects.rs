@@ -101,8 +101,9 @@ fn an_erased_case_is_never_in_the_log() {
     );
 }
 
+/// An erasure is recorded once.
 #[test]
-fn an_erasure_is_recorded_once_and_only_for_the_compliance_server() {
+fn only_the_compliance_server_has_an_erasure_recorded() {
     let mut book = book_with_compliance_server();
     book.wait(60);
     let first = book.now;

@@ -105,7 +105,7 @@ fn an_offline_signer_holds_no_key_of_a_wallet_on_tron() {
 }
 
 #[test]
-fn an_offline_signer_holds_no_key_that_needs_several_visits_for_a_signature() {
+fn an_offline_signer_holds_only_keys_that_sign_in_one_visit() {
     let mut book = institution(&[2], |_| ());
     let proposal = proposal_id(1);
     let maker = MAKER;

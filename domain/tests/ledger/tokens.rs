@@ -124,7 +124,7 @@ fn the_first_deposit_of_a_token_opens_the_clients_account_in_it() {
 
 /// Otherwise a hostile server could credit a token's base units as wei.
 #[test]
-fn an_account_in_native_coins_cannot_have_the_id_of_one_in_a_token() {
+fn a_native_account_cannot_have_the_id_of_a_token_account() {
     let mut book = Book::funded();
     let account = claim();
     let client = INSTITUTION;
@@ -140,8 +140,9 @@ fn a_token_that_nobody_has_admitted_is_not_a_deposit() {
     Book::funded().refused(Command::SeeDeposit { deposit, seen }, Rule::TokenUnknown);
 }
 
+/// Each account pays in its own asset.
 #[test]
-fn a_token_and_its_fee_are_paid_by_two_accounts_each_in_its_own_asset() {
+fn a_token_and_its_fee_are_paid_by_two_accounts() {
     let mut book = sent();
     assert_eq!((has(&book, claim()), has(&book, ETH_ACCOUNT)), ((1_000, 250), (1_800_000, 1_000)));
     book.put(confirm(1, 1, 250, None)).unwrap();
@@ -161,7 +162,7 @@ fn a_failed_payment_of_a_token_costs_only_its_fee() {
 }
 
 #[test]
-fn only_the_account_that_the_policy_names_pays_other_clients_fees() {
+fn only_the_account_that_the_policy_names_pays_fees_for_others() {
     let mut book = admitting();
     receive(&mut book, 9, 1_000);
     let account = AccountId(Uuid::from_u128(0x2b));
@@ -196,8 +197,9 @@ fn a_frozen_client_pays_no_fees_for_others() {
     book.put(pay(&book, 1, |intent| intent)).unwrap();
 }
 
+/// Its amount can't include its fee either.
 #[test]
-fn a_token_is_not_paid_to_its_own_contract_and_does_not_include_its_fee() {
+fn a_token_is_not_paid_to_its_own_contract() {
     let mut book = admitting();
     receive(&mut book, 9, 1_000);
     let to_contract = |intent| Intent { destination: address(&CONTRACT.to_lowercase()), ..intent };
@@ -221,8 +223,9 @@ fn signers_refuse_a_token_that_was_closed_since() {
     assert_eq!(has(&book, claim()).0, 1_005, "what arrives is still the client's");
 }
 
+/// The wallet lacks it on the chain.
 #[test]
-fn a_token_is_not_credited_while_its_wallet_lacks_some_on_the_chain() {
+fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     let mut book = admitting();
     receive(&mut book, 9, 1_000);
     let ledger = Amount::new(1_000);
@@ -280,7 +283,7 @@ fn approvers_of_a_policy_read_whose_account_pays_for_others() {
 }
 
 #[test]
-fn approvers_of_a_higher_fee_cap_read_which_token_it_is_and_who_pays() {
+fn approvers_of_a_higher_fee_cap_read_the_token_and_the_payer() {
     let mut book = sent();
     let raise = RaiseFeeCap { transfer: transfer(1), fee_cap: Amount::new(2_000) }.into();
     book.put(propose(&book, 1, raise)).unwrap();

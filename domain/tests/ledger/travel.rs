@@ -95,8 +95,9 @@ fn a_withheld_deposit_can_only_go_where_officers_said() {
     book.put(pay(&book, deposit, address(SENDER))).unwrap();
 }
 
+/// Officers redirect it by naming another address.
 #[test]
-fn a_payment_of_a_withheld_deposit_ends_if_officers_name_another_address() {
+fn a_payment_of_a_withheld_deposit_ends_if_it_is_redirected() {
     let (mut book, deposit) = returned();
     book.put(pay(&book, deposit, address(SENDER))).unwrap();
     let refuse = Command::RefuseTransfer { transfer: transfer(1) };
@@ -110,7 +111,7 @@ fn a_payment_of_a_withheld_deposit_ends_if_officers_name_another_address() {
 /// The sender's institution can name another address after weeks. By then the log's readers have forgotten the sender,
 /// who could be listed.
 #[test]
-fn a_settled_deposit_can_go_elsewhere_if_those_who_lift_freezes_agree() {
+fn those_who_lift_freezes_can_send_a_settled_deposit_elsewhere() {
     let (mut book, first) = returned();
     let (deposit, seen) = seen(LTC_WALLET, 10, 1_000);
     book.put(Command::SeeDeposit { deposit, seen }).unwrap();
@@ -149,7 +150,7 @@ fn officers_read_who_gets_names_and_where_a_deposit_goes() {
 }
 
 #[test]
-fn another_institution_needs_an_lei_and_a_host_and_key_of_its_own() {
+fn a_counterparty_needs_an_lei_and_its_own_host_and_key() {
     let (book, _) = returned();
     let right = other_institution(&book);
     let other = Counterparty { lei: label("506700T7Z685VUOZL877"), ..right.clone() };

@@ -144,8 +144,9 @@ fn a_clients_deposit_is_credited_at_once_and_spent_after_a_move() {
     assert_eq!((total(&book, ETH_ACCOUNT), total(&book, tokens::GAS)), (50_000, 99_500));
 }
 
+/// It then leaves its address.
 #[test]
-fn a_token_gets_gas_once_for_each_deposit_and_then_leaves_its_address() {
+fn a_token_gets_gas_once_for_each_deposit() {
     let mut book = ready();
     let deposit = usdc(&mut book, 2, 1_000);
     let first = gas(TransferId::for_gas(deposit, book.now), 500, 500);
@@ -225,7 +226,7 @@ fn deposits_that_are_not_worth_a_fee_stay_where_they_are() {
 }
 
 #[test]
-fn the_policy_limits_the_cost_of_each_move_and_of_all_moves_a_day() {
+fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     let mut book = ready();
     coins(&mut book, 2, 90_000);
     let collect = |n, fee_cap| Command::RequestMove(requested(transfer(n), ETH, 30_000, fee_cap));

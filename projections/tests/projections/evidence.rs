@@ -106,8 +106,9 @@ async fn the_documentation_has_a_sample_of_todays_reports() {
     );
 }
 
+/// This covers the clauses that were read.
 #[test]
-fn the_documentation_says_what_each_clause_that_was_read_asks_for() {
+fn the_documentation_says_what_each_clause_asks_for() {
     for control in controls() {
         for Clause { standard, clause, checked } in control.clauses {
             let row = format!("| {} {clause} |", standard.name());

@@ -219,7 +219,7 @@ const ONLY_ELSEWHERE: [&str; 14] = [
 
 /// Shows that the random histories are not empty.
 #[tokio::test]
-async fn histories_hold_every_event_of_transfers_accounts_and_deposits() {
+async fn histories_hold_all_transfer_account_and_deposit_events() {
     let mut seen = BTreeSet::new();
     let mut number = 1_u32;
     let mut next = || {

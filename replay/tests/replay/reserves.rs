@@ -315,8 +315,9 @@ async fn a_wallet_with_more_than_an_auditors_node_has_is_found() {
 }
 
 /// Otherwise one wallet could lend another what that lacks, and both would count with it.
+/// Earlier arrivals are the funds that arrived before the wallet was counted.
 #[tokio::test]
-async fn an_auditor_learns_that_a_wallet_lacks_what_arrived_before_it_was_counted() {
+async fn an_auditor_learns_that_a_wallet_lacks_earlier_arrivals() {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("log.db");
     let mut world = funded(&log).await;
@@ -410,8 +411,9 @@ async fn an_old_signature_for_reserves_is_found_in_the_log() {
 }
 
 /// What other software needs is in the list of wallets, so auditors needn't trust ours.
+/// They get each wallet's address, the message and the signature.
 #[tokio::test]
-async fn auditors_get_the_address_the_message_and_the_signature_of_each_wallet() {
+async fn auditors_get_what_they_need_to_verify_each_wallet() {
     let (_book, world) = proven(&[LTC, ETH]).await;
     let lines = String::from_utf8(wallet_lines(&world.state)).unwrap();
     let line = |side: Side| -> Value {
@@ -438,7 +440,7 @@ async fn auditors_get_the_address_the_message_and_the_signature_of_each_wallet()
 }
 
 #[tokio::test]
-async fn a_client_checks_their_file_with_the_program_or_with_the_script() {
+async fn a_client_checks_their_file_with_the_program_or_the_script() {
     let (book, facts, claims) = written(&[LTC, ETH]).await;
     let text = own_file(&book, facts, &claims);
     let paths = with_receipt(&book);

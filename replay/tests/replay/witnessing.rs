@@ -46,7 +46,7 @@ async fn a_log_matches_its_checkpoints() {
 }
 
 #[tokio::test]
-async fn truncated_and_rolled_back_logs_are_shorter_than_the_checkpoint() {
+async fn a_truncated_or_rolled_back_log_falls_short_of_the_checkpoint() {
     let book = Book::written().await;
     let pairs = book.pairs();
     let note = cosigned(tree(&pairs), [1, 2, 3]);

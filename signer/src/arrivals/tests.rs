@@ -129,8 +129,9 @@ fn a_late_destination_cools_off_from_its_arrival() {
     assert_eq!(cooled(&arrivals, &address, 30), Ok(()), "its date is good enough then");
 }
 
+/// It accepts the policy that is already in force.
 #[test]
-fn a_new_signer_waits_for_transfers_but_accepts_the_standing_policy() {
+fn a_new_signer_waits_for_transfers_but_not_for_the_policy() {
     let mut arrivals = Arrivals::default();
     start_wait(&mut arrivals, PAYMENT_WAIT, 5_000);
     start_wait(&mut arrivals, WaitStart::Policy(POLICY), 5_000);

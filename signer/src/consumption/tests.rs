@@ -65,8 +65,9 @@ fn only_an_attempt_that_excludes_the_consumed_one_is_allowed() {
 }
 
 /// Its journal tells a signer about expiries, too. It goes by its own clock.
+/// Attempts are unrelated if they share nothing.
 #[test]
-fn an_attempt_that_shares_nothing_waits_until_the_consumed_one_has_expired() {
+fn an_unrelated_attempt_waits_until_the_consumed_one_expires() {
     let (_folder, path) = journal();
     let valid_for = |seconds, consumed| {
         let expires = Some(NOW.plus_seconds(seconds));

@@ -55,7 +55,7 @@ fn a_journal_is_opened_by_one_process_only() {
 }
 
 #[test]
-fn a_crash_during_a_compaction_leaves_the_old_records_or_the_new_ones() {
+fn a_crash_in_a_compaction_leaves_the_old_or_the_new_records() {
     let home = tempdir().unwrap();
     let path = home.path().join("journal");
     Journal::create(&path).unwrap();

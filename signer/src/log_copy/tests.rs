@@ -89,8 +89,9 @@ fn staged_entries_are_on_disk_only_after_the_commit() {
     assert_eq!(open(&path, log.heads[2]).unwrap().1, [1, 2, 3]);
 }
 
+/// It changes nothing.
 #[test]
-fn an_entry_that_does_not_extend_the_copy_is_refused_and_changes_nothing() {
+fn an_entry_that_does_not_extend_the_copy_is_refused() {
     let home = tempdir().unwrap();
     let path = home.path().join("log");
     let (log, _) = commit_three(&path);

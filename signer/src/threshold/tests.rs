@@ -235,8 +235,9 @@ fn a_taproot_transaction_with_500_inputs_is_signed() {
     assert_eq!(combined(protocol, &shares, &session, &broadcasts).unwrap().len(), 500);
 }
 
+/// Every key signs with its children.
 #[test]
-fn every_key_signs_with_its_children_and_all_but_taproots_sign_themselves() {
+fn only_a_taproot_key_cannot_sign_as_itself() {
     for protocol in PROTOCOLS.iter().copied() {
         let shares = two_of_three(protocol);
         let start = |path| {

@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn two_different_custodians_unlock_a_signer_and_one_alone_does_not() {
+    fn it_takes_two_different_custodians_to_unlock_a_signer() {
         let folder = tempfile::tempdir().unwrap();
         let secret = new_passphrase();
         let custodians = three();

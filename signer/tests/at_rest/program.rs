@@ -237,7 +237,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
 
 /// The machine that runs this test has one.
 #[test]
-fn an_offline_signer_asks_for_no_passphrase_while_its_machine_has_a_network() {
+fn an_offline_signer_asks_for_no_passphrase_on_a_network() {
     let home = Home::new();
     let custodian = "00000000-0000-7000-8000-000000000001";
     for words in [

@@ -180,7 +180,7 @@ fn a_repeated_cosignature_is_not_written_again() {
 }
 
 #[test]
-fn a_signer_does_not_start_with_another_history_than_it_cosigned() {
+fn a_signer_starts_only_with_the_history_that_it_cosigned() {
     let mut world = World::founded();
     let base = world.log.clone();
     world.log.grow(2);

@@ -169,8 +169,9 @@ fn agree(log: &mut Log, subject: Subject) {
     log.approve(proposal);
 }
 
+/// It also generates the key without a network.
 #[test]
-fn a_signer_without_a_network_makes_a_key_and_signs_what_its_own_log_approves() {
+fn an_offline_signer_signs_what_its_own_log_approves() {
     let (world, transfer) = paying(VALID_S);
     let (visited, screen) = visit(&world, TWO, SIGN);
     let visited = visited.unwrap();
@@ -199,8 +200,9 @@ fn lost_answers_are_given_again_at_the_next_visit() {
     assert_eq!(signatures(&again, transfer), signatures(&lost, transfer));
 }
 
+/// A payment that they leave waits for another visit.
 #[test]
-fn custodians_can_refuse_a_payment_or_leave_it_for_another_visit() {
+fn custodians_can_refuse_a_payment_or_leave_it_for_later() {
     let (world, transfer) = paying(VALID_S);
     let left = visit(&world, TWO, "0.00400000 LTC\n\n").0.unwrap();
     assert_eq!(left.answer(&Order::SignAlone { transfer, attempt: 1 }), None);
@@ -217,7 +219,7 @@ fn custodians_can_refuse_a_payment_or_leave_it_for_another_visit() {
 }
 
 #[test]
-fn a_custodian_who_approved_a_payment_only_prevents_this_payment() {
+fn a_custodian_who_approved_a_payment_prevents_only_that_one() {
     let (world, transfer) = paying(VALID_S);
     let visited = visit(&world, [CUSTODIANS[0], CUSTODIANS[2]], "").0.unwrap();
     let reply = visited.answer(&Order::SignAlone { transfer, attempt: 1 });
@@ -308,8 +310,9 @@ fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
 }
 
 /// The journal keeps the mistyped date, so the signer reads it at every start.
+/// The signer still doesn't trust the dates of late requests.
 #[test]
-fn a_mistyped_date_does_not_make_a_signer_trust_the_dates_of_late_requests() {
+fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let (mut world, key, coin) = funded();
     let most = VelocityLimit::Count { transfers: 1 };
     tighten(&mut world.log, Velocity { window_s: 3_600, per: LimitPer::Wallet, most });
@@ -379,7 +382,7 @@ fn a_time_lock_passes_while_nobody_visits() {
 }
 
 #[test]
-fn after_a_power_cut_at_any_step_a_visit_gives_the_same_signatures() {
+fn a_visit_gives_the_same_signatures_after_any_power_cut() {
     let (world, transfer) = paying(VALID_S);
     let journal = world.directory().join("journal");
     let before = fs::read(&journal).unwrap().len();
@@ -404,8 +407,9 @@ fn only_key_custodians_can_visit_a_signer() {
     refused_by(visit(&connected, TWO, "").0, Rule::VisitInvalid);
 }
 
+/// A log of 25 hours is too old.
 #[test]
-fn a_log_that_is_25_hours_old_or_has_too_few_witnesses_is_not_enough() {
+fn a_log_that_is_too_old_or_lacks_witnesses_is_not_enough() {
     let world = World::offline();
     let cosigned = |hours: u64| {
         let now = Timestamp::from(std::time::SystemTime::now()).micros();
@@ -420,7 +424,7 @@ fn a_log_that_is_25_hours_old_or_has_too_few_witnesses_is_not_enough() {
 
 /// Otherwise the signer could sign again what it doesn't remember.
 #[test]
-fn an_older_copy_of_the_disk_is_refused_until_a_quorum_releases_the_signer() {
+fn an_older_disk_is_refused_until_a_quorum_releases_the_signer() {
     let mut world = World::offline();
     let files = ["journal", "log.jsonl"].map(|name| world.directory().join(name));
     let before = files.clone().map(|file| fs::read(file).unwrap());
@@ -443,8 +447,9 @@ fn release_by_quorum(world: &mut World) {
     agree(&mut world.log, subject);
 }
 
+/// A quorum releases it.
 #[test]
-fn a_machine_made_from_the_seed_words_signs_once_a_quorum_released_it() {
+fn a_machine_made_from_the_seed_words_signs_after_its_release() {
     let (mut world, transfer) = paying(VALID_S);
     let before = signatures(&visit(&world, TWO, SIGN).0.unwrap(), transfer);
     assert!(before.is_some());
@@ -455,8 +460,9 @@ fn a_machine_made_from_the_seed_words_signs_once_a_quorum_released_it() {
 }
 
 /// The old machine may have signed them, and somebody may hide its answers.
+/// The new machine is made from the seed words.
 #[test]
-fn a_machine_made_from_the_seed_words_promises_nothing_about_earlier_payments() {
+fn a_rebuilt_machine_promises_nothing_about_earlier_payments() {
     let (mut world, transfer) = paying(EXPIRED_S);
     world.restore_from_words();
     release_by_quorum(&mut world);

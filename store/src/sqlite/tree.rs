@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_damaged_tile_is_found_by_an_audit_and_before_a_proof_is_returned() {
+    async fn a_damaged_tile_is_found_by_an_audit_and_before_a_proof() {
         let (_folder, path, _) = log_of(600).await;
         for byte in [1, 32, 33, 8192] {
             tamper_tile(&path, byte);

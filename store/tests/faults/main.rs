@@ -59,8 +59,9 @@ fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
     }
 }
 
+/// False syncs are noticed.
 #[test]
-fn acknowledged_entries_survive_disk_faults_and_false_syncs_are_noticed() {
+fn acknowledged_entries_survive_disk_faults() {
     if let Some(seed) = number("STRONGROOM_SEED") {
         let (report, trace) = run(seed).unwrap_or_else(|broken| panic!("{broken}"));
         println!("{}\n{report:#?}", trace.join("\n"));

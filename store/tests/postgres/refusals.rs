@@ -131,8 +131,9 @@ async fn a_move_of_the_head_has_exactly_its_entries() {
     refused("postgres", &database, &transaction(&[term, entry(2)]), "entries came");
 }
 
+/// It must also hold the lock.
 #[tokio::test]
-async fn the_sequencers_role_writes_by_its_function_and_under_the_lock_alone() {
+async fn the_sequencer_role_writes_only_by_its_function() {
     let database = closed_log().await;
     let sequencer = "SET ROLE strongroom_sequencer;";
     for sql in [

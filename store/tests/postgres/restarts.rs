@@ -6,8 +6,9 @@ use crate::cluster::Cluster;
 use crate::open;
 use crate::writer::{Acknowledged, Writer, check};
 
+/// The log stops when the server is killed.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn when_the_server_is_killed_the_log_stops_and_opens_again_whole() {
+async fn the_log_opens_again_whole_after_its_server_is_killed() {
     let cluster = Cluster::start();
     let url = cluster.database();
     let mut acknowledged = Acknowledged::new();

@@ -201,7 +201,7 @@ fn an_invalid_signature_is_refused() {
 }
 
 #[test]
-fn an_intent_for_another_network_or_a_plan_that_does_not_balance_is_not_built() {
+fn a_wrong_network_or_an_unbalanced_plan_is_not_built() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let plan = select(&request(wallet.chain, to, 60_000, &[coin(1, 100_000)])).unwrap();

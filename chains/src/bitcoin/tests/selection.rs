@@ -55,7 +55,7 @@ fn change_that_would_be_dust_goes_to_the_fee() {
 }
 
 #[test]
-fn another_utxo_is_added_if_dust_change_would_exceed_the_fee_cap() {
+fn a_utxo_is_added_if_dust_change_would_exceed_the_fee_cap() {
     let coins = [coin(1, 100_600), coin(2, 50_000)];
     let mut wanted = request(bitcoin(), TO, 100_000, &coins);
     assert_eq!(select(&wanted).map(|plan| plan.fee), Ok(sats(600)));
@@ -139,7 +139,7 @@ fn a_payment_of_dust_is_refused() {
 }
 
 #[test]
-fn an_amount_that_includes_the_fee_is_all_that_leaves_the_wallet() {
+fn only_the_amount_leaves_the_wallet_if_it_includes_the_fee() {
     let coins = [coin(1, 100_000), coin(2, 70_000), coin(3, 100)];
     let paid = |amount, coins: &[Coin]| -> Result<_, SelectionError> {
         let mut wanted = request(bitcoin(), TO, amount, coins);

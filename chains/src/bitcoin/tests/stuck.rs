@@ -19,8 +19,9 @@ fn replaced(wallet: &TestWallet, earlier: &UnsignedTx, bid: Bid) -> Result<Unsig
 /// One input and two outputs, one of them P2WPKH: 142 virtual bytes at 2 satoshi.
 const EXAMPLE_FEE: u64 = 284;
 
+/// It makes the same payment.
 #[test]
-fn a_replacement_makes_the_same_payment_and_takes_its_fee_from_the_change() {
+fn a_replacement_takes_its_fee_from_the_change() {
     let wallet = wallet();
     let earlier = wallet.example();
     assert_eq!(earlier.fee(), Ok(sats(EXAMPLE_FEE)));
@@ -62,7 +63,7 @@ fn a_replacement_never_exceeds_the_cap() {
 }
 
 #[test]
-fn change_that_would_be_dust_goes_to_the_fee_if_the_cap_allows_it() {
+fn dust_change_goes_to_the_fee_if_the_cap_allows_it() {
     let wallet = wallet();
     let to = Destination::P2wpkh([9; 20]);
     let coins = [coin(1, 61_000)];

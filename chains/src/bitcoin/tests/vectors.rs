@@ -138,7 +138,7 @@ fn litecoin_addresses_match_litecoin_core() {
 }
 
 #[test]
-fn the_error_for_an_old_litecoin_script_address_contains_the_new_one() {
+fn an_old_litecoin_script_address_is_refused_with_the_new_one() {
     let chain = Chain::of(Network::LITECOIN).unwrap();
     let bitcoin = Chain::of(Network::BITCOIN).unwrap();
     let old = Destination::P2sh([5; 20]).address(bitcoin).unwrap();

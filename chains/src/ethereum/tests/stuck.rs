@@ -23,8 +23,9 @@ fn a_replacement_offers_a_tenth_more_of_both_prices_rounded_up() {
     assert_eq!(gas(u128::MAX, 0).bumped(), None);
 }
 
+/// The limits are the minimum increase and the cap.
 #[test]
-fn a_bid_follows_the_market_between_the_minimum_increase_and_the_cap() {
+fn a_bid_follows_the_market_within_its_limits() {
     let cap = |per_gas: u128| Amount::new(per_gas * 21_000);
     let replaced = Some(gas(100, 10));
     for (wanted, per_gas, bid) in [

@@ -9,7 +9,7 @@ fn idempotency(request: &Request) -> IdempotencyKey {
 }
 
 #[tokio::test]
-async fn a_repeated_request_gets_the_first_answer_even_after_a_restart() {
+async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
     let (_folder, log) = sqlite();
     let institution = Institution::with_funds(log, 5000).await;
     let first = institution.bus.execute(institution.keyed(700, "k", "body")).await.unwrap();
@@ -24,8 +24,9 @@ async fn a_repeated_request_gets_the_first_answer_even_after_a_restart() {
     assert_eq!(institution.available(&reopened), 5000 - 700 - FEE_CAP);
 }
 
+/// This holds even if it would pass now.
 #[tokio::test]
-async fn a_repeated_request_is_refused_again_even_if_it_would_pass_now() {
+async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let institution = Institution::with_funds(memory(), 1000).await;
     let blocking = institution.transfer(800);
     institution.bus.execute(blocking.clone()).await.unwrap();

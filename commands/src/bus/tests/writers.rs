@@ -59,8 +59,9 @@ async fn a_command_is_executed_even_if_its_caller_stops_waiting() {
 }
 
 /// Runs on one thread, so that no append finishes between two polls.
+/// The bus still executes the commands that it has accepted.
 #[tokio::test]
-async fn an_overloaded_bus_refuses_new_commands_and_executes_the_accepted_ones() {
+async fn an_overloaded_bus_refuses_only_new_commands() {
     let institution = Institution::with_funds(memory(), 100_000_000).await;
     let mut accepted = Vec::new();
     for _ in 0..MAX_PENDING {

@@ -108,7 +108,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
 }
 
 #[test]
-fn encrypted_messages_reach_their_receivers_unless_they_name_a_false_sender() {
+fn only_letters_with_a_true_sender_reach_their_receivers() {
     let private_message = |sender, receiver| Sealed { sender, receiver, sealed: Bytes(vec![1]) };
     let given = BTreeMap::from([
         (A, vec![private_message(A, B), private_message(B, A)]),
@@ -120,8 +120,9 @@ fn encrypted_messages_reach_their_receivers_unless_they_name_a_false_sender() {
 }
 
 /// A pool is several signers that each have a copy of the whole key, for example in an HSM.
+/// The other members confirm the key.
 #[test]
-fn the_first_member_of_a_pool_generates_the_key_and_the_others_confirm_it() {
+fn the_first_member_of_a_pool_generates_the_key() {
     for protocol in Protocol::ALL {
         if protocol.custody() != strongroom_domain::key::Custody::Whole {
             continue;

@@ -48,8 +48,9 @@ mod tests {
     use super::*;
     use crate::policy_file::read;
 
+    /// The details are its contract and its decimals.
     #[test]
-    fn a_well_known_token_with_another_contract_or_other_decimals_is_found() {
+    fn a_well_known_token_with_other_details_is_found() {
         let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
         let policy = read(&format!("{head}{WELL_KNOWN}"), 1).unwrap();
         assert!(policy.tokens.0.len() > 3);

@@ -66,8 +66,9 @@ async fn no_mutation_works_without_the_right_role() {
     server.stop().await;
 }
 
+/// The other fields still work.
 #[tokio::test]
-async fn a_refused_field_is_refused_under_every_alias_and_other_fields_work() {
+async fn a_refused_field_is_refused_under_every_alias() {
     let house = House::new();
     let server = house.serve().await;
     let (token, _) = token_for_one_client(&house, &server).await;
@@ -226,8 +227,9 @@ async fn a_token_for_one_client_finds_nothing_of_another() {
     server.stop().await;
 }
 
+/// A page names a next one only if there are more.
 #[tokio::test]
-async fn a_token_for_one_client_gets_full_pages_and_next_only_if_there_are_more() {
+async fn a_token_for_one_client_gets_full_pages() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");

@@ -34,8 +34,9 @@ fn a_log_can_be_founded_only_once() {
     assert!(refused.to_string().contains("charter-state"), "{refused}");
 }
 
+/// It can be read first.
 #[test]
-fn the_founding_statement_can_be_read_first_and_only_its_people_can_sign_it() {
+fn only_its_people_can_sign_the_founding_statement() {
     let house = House::new();
     let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
     let shown = say(&["charter", "show", &path("draft.json")]).unwrap();
@@ -117,7 +118,7 @@ fn a_token_gives_only_roles_that_the_charter_gives() {
 }
 
 #[tokio::test]
-async fn a_server_does_not_start_without_its_charter_or_with_an_unknown_setting() {
+async fn a_missing_charter_or_an_unknown_setting_prevents_the_start() {
     let house = House::new();
     std::fs::remove_file(house.path("data/log.db")).unwrap();
     for leftover in ["data/log.db-wal", "data/log.db-shm"] {

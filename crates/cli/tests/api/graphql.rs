@@ -114,7 +114,7 @@ async fn queries_that_are_too_deep_or_too_wide_are_refused() {
 }
 
 #[tokio::test]
-async fn events_are_pushed_to_callers_with_a_token_once_they_are_durable() {
+async fn durable_events_are_pushed_to_callers_with_a_token() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");

@@ -5,7 +5,7 @@ use crate::house::{House, PEOPLE, payment};
 use serde_json::json;
 
 #[tokio::test]
-async fn a_repeated_request_gets_the_first_answer_even_after_a_restart() {
+async fn a_repeated_request_gets_the_first_answer_after_a_restart() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");
@@ -103,8 +103,9 @@ async fn a_request_repeated_with_a_new_token_makes_no_second_payment() {
     server.stop().await;
 }
 
+/// This holds even if it would pass now.
 #[tokio::test]
-async fn a_repeated_request_is_refused_again_even_if_it_would_pass_now() {
+async fn a_refused_request_stays_refused_when_it_is_repeated() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");
@@ -136,8 +137,9 @@ async fn a_key_belongs_to_one_request() {
     server.stop().await;
 }
 
+/// A new derivation gives the next one.
 #[tokio::test]
-async fn a_repeated_derivation_gives_the_same_address_and_a_new_one_the_next() {
+async fn a_repeated_derivation_gives_the_same_address() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");

@@ -26,8 +26,9 @@ fn copy(from: &Path, to: &Path) -> Result<Value, String> {
         .map_err(|error| error.to_string())
 }
 
+/// A second run adds nothing.
 #[test]
-fn a_copy_has_the_same_entries_byte_for_byte_and_a_second_run_adds_nothing() {
+fn a_copy_has_the_same_entries_byte_for_byte() {
     let house = House::new();
     let from = house.path("data/log.db");
     let to = house.path("copy.db");
@@ -39,8 +40,9 @@ fn a_copy_has_the_same_entries_byte_for_byte_and_a_second_run_adds_nothing() {
     assert_eq!(copy(&from, &to).unwrap()["copied"], 0);
 }
 
+/// A target with other entries is refused.
 #[test]
-fn an_interrupted_copy_is_continued_and_a_target_with_other_entries_is_refused() {
+fn an_interrupted_copy_is_continued() {
     let house = House::new();
     let from = house.path("data/log.db");
     let to = house.path("copy.db");
@@ -152,8 +154,9 @@ async fn a_running_servers_log_can_be_backed_up_but_not_changed() {
     assert_eq!(entries(&house.path("data/log.db")), entries(Path::new(&saved)));
 }
 
+/// A location with a password counts as bad.
 #[test]
-fn a_wrong_location_and_one_with_a_password_are_refused_before_anything_is_read() {
+fn a_bad_location_is_refused_before_anything_is_read() {
     let house = House::new();
     let log = text(&house.path("data/log.db"));
     let data = text(&house.path("data"));

@@ -125,7 +125,7 @@ async fn all_addresses_of_an_ipv6_caller_count_as_one() {
 }
 
 #[tokio::test]
-async fn subscriptions_over_the_limit_are_refused_with_a_time_to_come_back() {
+async fn subscriptions_over_the_limit_are_told_when_to_come_back() {
     let house = House::new();
     let server = house.serve_with("[limits]\nsubscriptions = 0\n").await;
     let headers = [
@@ -227,7 +227,7 @@ async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
 }
 
 #[tokio::test]
-async fn if_all_connections_are_taken_the_next_caller_waits_for_a_free_one() {
+async fn a_caller_waits_if_all_connections_are_taken() {
     let house = House::new();
     let server = house.serve_with("[limits]\nconnections = 2\nheader_seconds = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;

@@ -9,7 +9,7 @@ use strongroom_projections::TRANSFERS;
 use crate::house::{House, PEOPLE, payment, say};
 
 #[tokio::test]
-async fn an_approver_sees_what_waits_for_them_behind_a_hundred_other_proposals() {
+async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
     let house = House::new();
     let server = house.serve().await;
     let cyd = house.token("cyd");
@@ -30,7 +30,7 @@ async fn an_approver_sees_what_waits_for_them_behind_a_hundred_other_proposals()
 }
 
 #[tokio::test]
-async fn people_are_named_beside_the_statement_until_their_names_are_erased() {
+async fn people_are_named_beside_the_statement_until_erasure() {
     let house = House::new();
     let path = |name: &str| house.path(name).display().to_string();
     let data = path("data");
@@ -162,8 +162,9 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     server.stop().await;
 }
 
+/// It still shows what stops withdrawals.
 #[tokio::test]
-async fn a_page_says_that_the_newest_entries_are_missing_and_still_shows_what_stops_withdrawals() {
+async fn a_page_says_that_the_newest_entries_are_missing() {
     let house = House::new();
     let server = house.serve().await;
     let read = async || server.raw("/security", Some(&house.token("eve"))).await.text();
@@ -186,8 +187,9 @@ async fn a_page_says_that_the_newest_entries_are_missing_and_still_shows_what_st
     server.stop().await;
 }
 
+/// It shows what was typed as text.
 #[tokio::test]
-async fn a_search_finds_what_has_an_id_and_shows_what_was_typed_as_text() {
+async fn a_search_finds_whatever_has_an_id() {
     let house = House::new();
     let server = house.serve().await;
     let search = async |text: &str| {
@@ -224,7 +226,7 @@ fn proposal(page: &str, kind: &str) -> Value {
 }
 
 #[tokio::test]
-async fn a_compliance_officer_proposes_what_the_compliance_server_links_to() {
+async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let house = House::new();
     let board = json!([{ "approvals": 2, "group": "board" }]);
     let governance = json!({ "change-governance": {

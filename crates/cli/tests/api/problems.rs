@@ -89,8 +89,9 @@ async fn a_refusal_contains_the_rules_id() {
     server.stop().await;
 }
 
+/// The server gives a reason.
 #[tokio::test]
-async fn a_log_that_accepts_no_more_entries_stops_the_server_with_a_reason() {
+async fn a_log_that_accepts_no_more_entries_stops_the_server() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");

@@ -210,8 +210,9 @@ async fn missing_tiles_and_receipts_are_not_found() {
     server.stop().await;
 }
 
+/// It serves nevertheless.
 #[tokio::test]
-async fn without_witnesses_the_server_serves_and_says_that_nothing_is_covered() {
+async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     let house = House::new();
     let server = house.serve().await;
     let eve = house.token("eve");
@@ -228,8 +229,9 @@ async fn without_witnesses_the_server_serves_and_says_that_nothing_is_covered() 
     server.stop().await;
 }
 
+/// That is the size that they cosigned last.
 #[tokio::test]
-async fn a_restarted_server_asks_witnesses_from_the_size_that_they_cosigned_last() {
+async fn a_restarted_server_asks_witnesses_from_their_last_size() {
     let house = House::new();
     let (server, witnesses) = witnessed(&house, "").await;
     let witness_policy = policy(&server, &house).await;
@@ -272,7 +274,7 @@ async fn a_restored_older_copy_of_the_log_is_named_and_not_served() {
 /// A quorum adds and removes witnesses, while their addresses are in a file. Neither may stop the
 /// server.
 #[tokio::test]
-async fn a_configured_witness_that_the_charter_does_not_name_stops_no_server() {
+async fn a_witness_that_the_charter_does_not_name_stops_no_server() {
     let house = House::new();
     let stranger = "[[witnesses]]\nname = \"four.example\"\nurl = \"https://four.example\"\n";
     let server = house.serve_with(stranger).await;

@@ -243,8 +243,9 @@ async fn generators_of_clients_can_read_the_document() {
     std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/openapi.json"), text).unwrap();
 }
 
+/// A revocation counts even while the server runs.
 #[tokio::test]
-async fn a_wrong_or_revoked_token_is_refused_even_while_the_server_runs() {
+async fn a_wrong_or_revoked_token_is_refused() {
     let house = House::new();
     let server = house.serve().await;
     let token = house.token("ian");

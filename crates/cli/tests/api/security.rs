@@ -56,8 +56,9 @@ async fn apart(house: &House) -> (Running, String) {
     (server, format!("http://{address}"))
 }
 
+/// It has its own origin.
 #[tokio::test]
-async fn a_section_at_its_own_address_has_its_own_origin_and_offers_nothing_else() {
+async fn a_section_at_its_own_address_offers_nothing_else() {
     let house = House::new();
     let invitation = house.invite("ada");
     let (server, url) = apart(&house).await;

@@ -41,8 +41,9 @@ async fn a_payment_is_signed_only_after_its_quorum_has_approved_it() {
     server.stop().await;
 }
 
+/// It must exceed the fee.
 #[tokio::test]
-async fn an_amount_that_includes_the_fee_holds_no_more_and_must_exceed_the_fee() {
+async fn an_amount_that_includes_the_fee_is_all_that_is_held() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");
@@ -63,7 +64,7 @@ async fn an_amount_that_includes_the_fee_holds_no_more_and_must_exceed_the_fee()
 }
 
 #[tokio::test]
-async fn an_address_may_be_written_as_in_a_qr_code_and_is_recorded_in_one_spelling() {
+async fn an_address_from_a_qr_code_is_recorded_in_one_spelling() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");
@@ -105,8 +106,9 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     server.stop().await;
 }
 
+/// It records nothing.
 #[tokio::test]
-async fn a_preview_says_what_the_policy_would_answer_and_records_nothing() {
+async fn a_preview_says_what_the_policy_would_answer() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");

@@ -60,8 +60,9 @@ fn visited(house: &House, head: Head) -> Value {
     serde_json::to_value(visited).unwrap()
 }
 
+/// A visit is recorded once.
 #[tokio::test]
-async fn a_medium_begins_after_the_last_recorded_visit_which_is_recorded_once() {
+async fn a_medium_begins_after_the_last_recorded_visit() {
     let house = House::new();
     let (server, _witnesses) = witnessed(&house, "").await;
     let ian = house.token("ian");
@@ -98,7 +99,7 @@ async fn a_medium_begins_after_the_last_recorded_visit_which_is_recorded_once() 
 }
 
 #[tokio::test]
-async fn custodians_are_reminded_of_a_signer_whose_last_visit_was_months_ago() {
+async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
     let house = House::new();
     let server = house.serve().await;
     enrol(&house, &server).await;

@@ -117,8 +117,9 @@ async fn each_answer_is_recorded_once_although_calls_get_lost() {
     }
 }
 
+/// It can agree only to the address that is paid.
 #[tokio::test(flavor = "multi_thread")]
-async fn only_the_payees_institution_can_agree_and_only_to_the_address_that_is_paid() {
+async fn only_the_institution_of_the_payee_can_agree() {
     let bank = bank().await;
     let mut peer = Peer::of(&bank);
     let mut another = Peer::of(&bank);
@@ -158,8 +159,9 @@ fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
     })
 }
 
+/// It also counts if it comes after the deposit.
 #[tokio::test(flavor = "multi_thread")]
-async fn a_message_counts_once_also_after_the_deposit_and_for_its_amount_only() {
+async fn a_message_counts_once_and_only_for_its_amount() {
     let bank = bank().await;
     let mut peer = Peer::of(&bank);
     bank.admit(&peer.known_as()).await;
@@ -200,7 +202,7 @@ async fn a_message_counts_once_also_after_the_deposit_and_for_its_amount_only() 
 
 /// Otherwise each step takes longer for a client who gets many payments.
 #[tokio::test(flavor = "multi_thread")]
-async fn messages_about_earlier_payments_are_neither_read_nor_taken_again() {
+async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
     let bank = bank().await;
     let mut peer = Peer::of(&bank);
     bank.admit(&peer.known_as()).await;

@@ -28,7 +28,7 @@ fn is_nowhere(folder: &Path, text: &str) {
 }
 
 #[test]
-fn erased_data_is_in_no_file_and_no_backup_with_it_can_be_opened() {
+fn erased_data_is_in_no_file_or_readable_backup() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let live = home.path().join("live");
@@ -77,7 +77,7 @@ fn records_that_were_filed_under_a_payment_are_found_and_erased() {
 }
 
 #[test]
-fn after_a_restore_the_logs_erasures_are_repeated_before_anything_is_read() {
+fn erasures_are_repeated_after_a_restore_before_any_reading() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let live = home.path().join("live");
@@ -102,7 +102,7 @@ fn after_a_restore_the_logs_erasures_are_repeated_before_anything_is_read() {
 }
 
 #[test]
-fn old_wrapping_keys_are_destroyed_after_thirty_days_at_the_latest() {
+fn old_wrapping_keys_are_destroyed_within_thirty_days() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());
@@ -141,8 +141,9 @@ fn wrapping_keys_that_the_database_forgot_are_destroyed_too() {
     assert_eq!(names(&restored, 1, Purpose::Identity), [CANARY]);
 }
 
+/// The subject also learns who else got the data.
 #[test]
-fn a_subject_gets_all_data_but_cases_and_learns_who_else_got_them() {
+fn a_subject_gets_all_data_except_cases() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());

@@ -59,7 +59,7 @@ fn upkeep(store: &Store) -> Result<(), StoreError> {
 }
 
 #[test]
-fn after_a_power_failure_all_remaining_data_can_be_read_and_no_erased_one() {
+fn a_power_failure_neither_loses_data_nor_undoes_an_erasure() {
     let before = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(before.path(), &token, Vec::new());
@@ -92,8 +92,9 @@ fn after_a_power_failure_all_remaining_data_can_be_read_and_no_erased_one() {
     }
 }
 
+/// The change continues later.
 #[test]
-fn while_the_token_is_away_data_can_be_read_and_the_change_goes_on_later() {
+fn data_can_be_read_while_the_token_is_away() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let store = open(home.path(), &token, Vec::new());

@@ -51,7 +51,7 @@ fn signed(order: &Order, person: PersonId) -> OrderSignature {
 }
 
 #[test]
-fn one_officer_alone_can_neither_disclose_nor_keep_personal_data() {
+fn one_officer_alone_cannot_disclose_or_keep_personal_data() {
     let home = tempfile::tempdir().unwrap();
     let token = Token::default();
     let state = state();

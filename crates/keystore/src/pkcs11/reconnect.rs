@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_library_is_started_over_ever_less_often_for_what_it_does_not_help() {
+    fn a_library_is_restarted_ever_less_often_if_that_does_not_help() {
         let mut restarts = Restarts::default();
         let began = Instant::now();
         let starts = (0..3_600).filter(|s| restarts.allow(began + Duration::from_secs(*s)));

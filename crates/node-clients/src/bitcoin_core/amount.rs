@@ -122,8 +122,9 @@ mod tests {
         }
     }
 
+    /// In fee rates it is rounded up.
     #[test]
-    fn a_fraction_of_a_base_unit_is_refused_in_amounts_and_rounded_up_in_fee_rates() {
+    fn a_fraction_of_a_base_unit_is_refused_in_amounts() {
         for (text, rounded) in
             [("0.000000001", 1), ("1e-09", 1), ("1.0234567891e-05", 1024), ("1e-300", 1)]
         {

@@ -272,8 +272,9 @@ mod tests {
         .unwrap()
     }
 
+    /// An output with an unknown token is not a deposit.
     #[test]
-    fn an_output_with_ada_and_a_token_is_two_deposits_and_one_with_an_unknown_token_is_none() {
+    fn an_output_with_ada_and_a_token_is_two_deposits() {
         let usdx: Asset = "cardano/usdx".parse().unwrap();
         let unit = format!("{}55534458", "ab".repeat(28));
         let id = format!("native:{unit}").parse().unwrap();

@@ -310,7 +310,7 @@ mod tests {
 
     /// Every receipt contains the fee as another transfer by the payer.
     #[test]
-    fn the_networks_fee_is_no_part_of_what_a_payment_of_strk_has_moved() {
+    fn the_fee_is_not_a_part_of_what_a_payment_of_strk_moved() {
         let strk = felt(&contract(Network::STARKNET.native_asset(), &Tokens::default()).unwrap());
         let moved = |token: &str, to: &str, units: &str| {
             let keys = [felt(&keccak(b"Transfer")), "0x1".to_owned(), to.to_owned()];

@@ -77,7 +77,7 @@ async fn a_refusal_is_shortened_and_not_repeated() {
 }
 
 #[tokio::test]
-async fn only_calls_that_are_safe_to_repeat_are_retried_after_an_outage() {
+async fn only_repeatable_calls_are_retried_after_an_outage() {
     let warming_up = r#"{"id":1,"result":null,"error":{"code":-28,"message":"Loading"}}"#;
     for answer in [
         http("503 Service Unavailable", "Work queue depth exceeded"),

@@ -84,7 +84,7 @@ impl Office {
 }
 
 #[tokio::test]
-async fn an_answer_for_an_earlier_entry_is_the_one_that_was_given_then() {
+async fn an_answer_for_an_earlier_entry_is_the_one_given_then() {
     let now = Office::new().await;
     for size in [now.pairs.len() / 3, now.pairs.len() * 2 / 3] {
         let (exit_code, output) = now.reads(&now.pairs, &[]);

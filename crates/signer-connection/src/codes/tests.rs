@@ -94,7 +94,7 @@ fn codes_are_shown_until_somebody_ends_it() {
 }
 
 #[test]
-fn a_code_from_an_old_screen_does_not_spoil_those_of_the_new_one() {
+fn a_code_from_an_old_screen_does_not_spoil_the_new_codes() {
     let [mut old, mut new] =
         [900, 901].map(|length| Codes::of(Content::Ours, &noise(length)).unwrap());
     let mut scan = Scan::default();

@@ -62,8 +62,9 @@ async fn an_unanswered_append_is_stored_with_its_outcome() {
     assert_eq!(verify(&next).await.len(), 1);
 }
 
+/// Opening the log then says that it is unavailable.
 #[tokio::test]
-async fn a_server_that_is_gone_for_good_stops_the_log_and_is_unavailable_at_open() {
+async fn a_server_that_is_gone_for_good_stops_the_log() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
@@ -107,8 +108,9 @@ async fn a_second_server_on_a_log_stops_the_first() {
     assert_eq!(verify(&newest).await.len(), 3);
 }
 
+/// The log continues.
 #[tokio::test]
-async fn an_append_over_the_servers_limit_is_refused_and_the_log_continues() {
+async fn an_append_over_the_limit_of_the_server_is_refused() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();

@@ -96,8 +96,9 @@ async fn the_log_conforms_with_one_append_a_batch() {
     .await;
 }
 
+/// The event's id follows from its bytes.
 #[tokio::test]
-async fn an_entry_is_an_event_with_its_line_as_metadata_and_an_id_of_its_bytes() {
+async fn an_entry_is_an_event_with_its_line_as_metadata() {
     let server = ProtocolStandIn::start().await;
     let log = open(&server, "ledger").await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();

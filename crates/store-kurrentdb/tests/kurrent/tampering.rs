@@ -96,8 +96,9 @@ async fn outcomes_that_are_changed_are_noticed() {
     assert!(error.to_string().contains("ledger-outcomes at revision 1"), "{error}");
 }
 
+/// It is noticed while the log is open, and by the stored refusals when it is opened again.
 #[tokio::test]
-async fn an_end_that_was_cut_off_is_noticed_while_it_is_open_and_by_refusals() {
+async fn a_truncated_log_is_noticed() {
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
     server.tamper("ledger", |events| drop(events.pop()));

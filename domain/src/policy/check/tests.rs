@@ -79,8 +79,9 @@ fn each_contract_is_one_token_and_the_native_asset_is_none() {
     assert_eq!(policy.check(), Ok(()));
 }
 
+/// Rules are about all of its items.
 #[test]
-fn a_collection_is_admitted_as_a_whole_and_rules_are_about_all_of_its_items() {
+fn a_collection_is_admitted_as_a_whole() {
     let mut policy = sound();
     let bayc = admit(&mut policy, "bayc", "0xab");
     let mut change = |change: &dyn Fn(&mut crate::Token)| {
@@ -110,8 +111,9 @@ fn a_collection_is_admitted_as_a_whole_and_rules_are_about_all_of_its_items() {
     }
 }
 
+/// It keeps its contract and its decimals.
 #[test]
-fn a_token_keeps_its_contract_and_decimals_and_can_only_be_closed() {
+fn an_admitted_token_can_only_be_closed() {
     let mut old = sound();
     let usdc = admit(&mut old, "usdc", "0xab");
     let after = |change: &dyn Fn(&mut crate::Token)| {
@@ -133,7 +135,7 @@ fn a_token_keeps_its_contract_and_decimals_and_can_only_be_closed() {
 }
 
 #[test]
-fn the_allowlist_has_everybody_only_on_a_node_of_ours_and_under_a_limit_over_time() {
+fn only_our_own_node_may_pay_everybody_within_a_limit_over_time() {
     let allows_over =
         |window_s, network: Network, (limited, per, most): (Network, LimitPer, VelocityLimit)| {
             let mut policy = sound();
@@ -183,7 +185,7 @@ fn an_officer_can_lower_what_upkeep_may_cost_and_not_raise_it() {
 }
 
 #[test]
-fn an_officer_can_drop_a_peer_of_our_node_and_change_nothing_else_of_it() {
+fn an_officer_can_only_drop_peers_of_our_node() {
     let with = |fills: &str, peers: &[&str]| {
         let account = AccountId(id(1));
         let cap = Amount::new(10);

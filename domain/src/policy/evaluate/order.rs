@@ -61,7 +61,7 @@ proptest! {
     }
 
     #[test]
-    fn whatever_passes_is_permitted_on_the_allowlist_capped_and_approved(
+    fn whatever_passes_is_permitted_allowlisted_capped_and_approved(
         policy in any_policy(),
         world in any_world(),
     ) {

@@ -8,7 +8,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 #[test]
-fn a_token_is_paid_while_the_policy_admits_it_and_has_not_closed_it() {
+fn a_token_is_paid_only_while_it_is_admitted_and_not_closed() {
     let mut world = World::new();
     let mut open = policy([]);
     world.intent.asset = admit(&mut open, "usdc", "0xab");

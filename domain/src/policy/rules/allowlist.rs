@@ -127,7 +127,7 @@ mod tests {
     }
 
     #[test]
-    fn allowlist_can_have_everybody_on_a_network_who_cools_off_as_one() {
+    fn an_entry_for_everybody_on_a_network_cools_off_as_one() {
         let mut world = World::new();
         let mut open = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         let network = LTC.network();

@@ -210,7 +210,7 @@ mod tests {
     use crate::policy::{world::*, *};
 
     #[test]
-    fn hours_begin_with_their_first_minute_and_end_before_their_last() {
+    fn hours_include_their_first_minute_but_not_their_last() {
         let days = BTreeSet::from([Day::Monday, Day::Friday]);
         let office = policy([rule("x-hours", Hours { days, from_minute: 540, to_minute: 1_020 })]);
         let mut world = World::new();

@@ -372,8 +372,9 @@ mod tests {
         world.passes(&limit);
     }
 
+    /// A limit is per wallet, client, destination or initiator, or for all.
     #[test]
-    fn velocity_counts_per_wallet_client_destination_initiator_and_all() {
+    fn velocity_is_counted_separately_for_each_kind_of_limit() {
         let mut world = World::new();
         let other = WalletId(id(77));
         world.usage.count(Requested { wallet: other, ..world.earlier_request(20, at(0), 1, None) });
@@ -417,7 +418,7 @@ mod tests {
     }
 
     #[test]
-    fn velocity_in_value_takes_each_at_the_price_that_it_was_asked_with() {
+    fn velocity_in_value_uses_the_price_of_each_request() {
         let mut world = World::new();
         world.intent.amount = Amount::new(100_000_000);
         world.before(20, at(0), 100_000_000, Some(500));
@@ -436,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_used_of_a_limit_is_told_for_each_wallet_that_it_applies_to() {
+    fn the_usage_of_a_limit_is_told_for_each_of_its_wallets() {
         let mut world = World::new();
         world.own(3, "rltc1qours");
         world.own(77, "rltc1qother");

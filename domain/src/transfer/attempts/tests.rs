@@ -96,7 +96,7 @@ fn when_stuck(command: Command, more: Vec<TransferEvent>) -> Result<Vec<Transfer
 }
 
 #[test]
-fn a_replacement_costs_more_than_all_that_it_replaces_and_no_more_than_the_cap() {
+fn a_replacement_outbids_all_that_it_replaces_within_the_cap() {
     let next = |number, fee| Command::Authorise(attempt(number, fee));
     assert_eq!(when_stuck(next(2, 4), vec![]), Err(Rule::AttemptState));
     assert_eq!(when_stuck(next(3, 5), vec![]), Err(Rule::AttemptState));
@@ -184,7 +184,7 @@ fn the_chain_decides_between_a_payment_and_its_cancellation() {
 }
 
 #[test]
-fn a_child_and_its_parent_together_cost_no_more_than_the_fee_cap() {
+fn a_child_and_its_parent_share_the_fee_cap() {
     let command = add_return;
     assert_eq!(when_stuck(command(child(1, 2, 6)), vec![]), Ok(vec![child(1, 2, 6).into()]));
     assert_eq!(when_stuck(command(child(1, 2, 7)), vec![]), Err(Rule::FeeCap));
@@ -214,8 +214,9 @@ fn a_payment_is_confirmed_together_with_its_child() {
     );
 }
 
+/// The first cap is remembered.
 #[test]
-fn a_raised_fee_cap_applies_at_once_and_the_first_one_is_remembered() {
+fn a_raised_fee_cap_applies_at_once() {
     let raise = |fee_cap| FeeCapRaised { proposal: QUESTION, fee_cap: Amount::new(fee_cap) };
     let command = |fee_cap| Command::RaiseFeeCap(raise(fee_cap));
     assert_eq!(when_stuck(command(10), vec![]), Err(Rule::FeeCap));
@@ -232,8 +233,9 @@ fn a_raised_fee_cap_applies_at_once_and_the_first_one_is_remembered() {
     );
 }
 
+/// Only a quorum can cancel the transfer then.
 #[test]
-fn after_a_reorganisation_any_transaction_can_confirm_and_only_a_quorum_cancels() {
+fn any_transaction_can_confirm_after_a_reorganisation() {
     let undone = || -> Vec<TransferEvent> {
         let reorganised = Reorganised { block: block() };
         vec![attempt(2, 5).into(), confirmed(1, None, 4).into(), reorganised.into()]

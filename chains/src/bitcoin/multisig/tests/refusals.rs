@@ -81,7 +81,7 @@ fn fields_that_a_device_leaves_out_are_not_needed() {
 }
 
 #[test]
-fn another_transaction_is_refused_even_if_its_signatures_are_valid() {
+fn another_transaction_is_refused_despite_valid_signatures() {
     for shape in SHAPES {
         let mut case = case(shape);
         for input in &mut case.psbt.inputs {
@@ -185,7 +185,7 @@ fn a_script_that_differs_from_the_descriptor_is_refused() {
 }
 
 #[test]
-fn an_output_is_change_only_if_its_address_derives_from_the_descriptor() {
+fn only_outputs_that_derive_from_the_descriptor_are_change() {
     // One PSBT marks the payment as change, the other doesn't mark the change.
     let lies: [fn(&mut [psbt::Output]); 2] =
         [|outputs| outputs.swap(0, 1), |outputs| outputs.fill(psbt::Output::default())];

@@ -63,7 +63,7 @@ fn any_m_cosigners_can_spend() {
 
 /// BIP 322.
 #[test]
-fn any_m_cosigners_sign_a_text_with_a_transaction_that_is_no_payment() {
+fn enough_cosigners_sign_a_text_without_making_a_payment() {
     for shape in SHAPES {
         for (threshold, cosigners) in SIZES {
             let wallet = TestWallet::new(Network::BITCOIN, shape, threshold, cosigners);
@@ -189,7 +189,7 @@ fn everything(wallet: &TestWallet) -> Result<UnsignedTx, MultisigBuildError> {
 
 /// The sender of a deposit determines how long the transaction is that creates the UTXO.
 #[test]
-fn utxos_are_not_spent_together_if_their_previous_transactions_exceed_the_log_limit() {
+fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     let mut wallet = TestWallet::new(Network::LITECOIN_REGTEST, Shape::P2wsh, 7, 10);
     wallet.coins.clear();
     for index in 0..5 {

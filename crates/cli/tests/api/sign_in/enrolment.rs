@@ -150,8 +150,9 @@ async fn no_invitation_works_after_the_servers_state_is_lost() {
     server.stop().await;
 }
 
+/// It also ends their sessions.
 #[tokio::test]
-async fn a_new_invitation_replaces_the_persons_account_and_ends_their_sessions() {
+async fn a_new_invitation_replaces_the_account_of_its_person() {
     let house = House::new();
     let clock = TestClock::default();
     let first = house.invite("ada");

@@ -190,7 +190,7 @@ async fn signatures_from_before_a_start_must_be_made_again() {
 }
 
 #[tokio::test]
-async fn a_machine_is_limited_to_its_networks_its_scopes_and_its_lifetime() {
+async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
     let house = House::new();
     let clock = TestClock::default();
     house.agree(vec![machine(&clock, &["read-me"], &["192.0.2.0/24"])]);

@@ -76,7 +76,7 @@ async fn a_cookie_without_our_own_page_changes_nothing() {
 }
 
 #[tokio::test]
-async fn a_session_ends_if_nobody_uses_it_and_always_after_twelve_hours() {
+async fn a_session_ends_when_idle_or_after_twelve_hours() {
     let house = House::new();
     let invitation = house.invite("ada");
     let clock = TestClock::default();
@@ -137,8 +137,9 @@ async fn a_person_sees_their_sessions_and_ends_one_or_all() {
     server.stop().await;
 }
 
+/// The proof must come from the same address.
 #[tokio::test]
-async fn an_important_request_needs_a_recent_proof_from_the_same_address() {
+async fn an_important_request_needs_a_recent_step_up() {
     let house = House::new();
     let invitation = house.invite("ada");
     let clock = TestClock::default();

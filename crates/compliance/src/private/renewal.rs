@@ -14,8 +14,11 @@ use strongroom_secrets::DisposableKeys;
 
 /// A table key is replaced after so many days.
 const TABLE_KEY_DAYS: u64 = 7;
-/// A wrapping key is destroyed after so many days at the latest.
-const WRAPPING_KEY_DAYS: u64 = 30;
+/// No backup with erased data can be opened so many days after the erasure.
+const FINAL_AFTER_DAYS: u64 = 30;
+/// A wrapping key is kept for so many days after its own. Data can be erased in the first second of the key's day, and
+/// the daily job can run in the last second of the day on which the key is due, so two days are subtracted.
+const WRAPPING_KEY_DAYS: u64 = FINAL_AFTER_DAYS - 2;
 /// How many days back to look for wrapping keys, if the log doesn't say that they were destroyed. Otherwise the first
 /// search would begin in 1970.
 const MAX_DAYS_BACK: u64 = 366;
@@ -99,8 +102,11 @@ impl Store {
 
     /// The time after which no backup can be decrypted that has what is erased now. `None` if the keys can't be
     /// destroyed.
+    ///
+    /// This is a deadline, which the server misses if it is stopped or [`Store::rewrap`] keeps failing. The log says
+    /// when the key was destroyed, and the control `erased-data-is-gone` reports the erasures that still wait for it.
     pub fn final_by(&self, now: Timestamp) -> Option<Timestamp> {
-        let seconds = WRAPPING_KEY_DAYS.saturating_mul(86_400);
+        let seconds = FINAL_AFTER_DAYS.saturating_mul(86_400);
         self.wrapping.can_destroy().then(|| now.plus_seconds(seconds))
     }
 

@@ -120,6 +120,21 @@ fn old_wrapping_keys_are_destroyed_within_thirty_days() {
     assert!((4..=6).contains(&token.names().len()), "{:?}", token.names());
 }
 
+/// The job runs once a day at any hour, so its last run before the deadline can be almost a day earlier.
+#[test]
+fn an_erasure_is_final_by_the_time_that_was_promised() {
+    let home = tempfile::tempdir().unwrap();
+    let token = Token::default();
+    let store = open(home.path(), &token, Vec::new());
+    add(&store, 1, Purpose::Identity, CANARY);
+    let first_key = store.day().unwrap();
+    let final_by = store.final_by(first_key.start()).unwrap();
+    let last_run = Day::of(final_by).minus(1).start();
+    renew(&store, last_run).unwrap();
+    store.destroy_old(None, Day::of(Timestamp::EPOCH), last_run).unwrap();
+    assert!(!token.names().contains(&first_key.to_string()), "{:?}", token.names());
+}
+
 /// A backup was restored, so its database doesn't name the keys that were created since.
 #[test]
 fn wrapping_keys_that_the_database_forgot_are_destroyed_too() {

@@ -1,6 +1,18 @@
 //! Replaces the table key and its wrapping key weekly, and destroys old wrapping keys, so that backups with erased data
 //! can't be opened any more.
 //!
+//! ```text
+//! wrapping key       in a token or Vault, in no backup; named after the day on which it was created
+//!  └ table key       in the database; one for each wrapping key
+//!     └ subject keys in the database; one for each subject and purpose; erasing replaces it
+//!        └ records
+//! ```
+//!
+//! Each key encrypts those below it. An example: the keys of 1 March are in use, and a subject is erased on 3 March.
+//! The backup of 2 March still has the subject's key. On 8 March new keys replace those of 1 March, so that only
+//! backups need the old wrapping key. It is destroyed once people have tested a backup under the keys of 8 March, or
+//! else on 30 March. From then on nobody can open the backup of 2 March.
+//!
 //! [`Store::renew`] adds new keys. [`Store::rewrap`] then encrypts each subject's keys again, and [`Store::forget_old`]
 //! removes the old table key. After a crash the next call goes on. Old wrapping keys are destroyed later
 //! ([`Store::destroy_old`]), because recent backups need them.
@@ -111,23 +123,27 @@ impl Store {
     }
 
     /// Destroys the wrapping keys that only older backups need: once a backup under a newer one was restored as a
-    /// test, and after 30 days at the latest. All wrapping keys from before `oldest_backup` were destroyed already.
-    /// Returns the day from which on backups can be opened, or `None` if that didn't change.
+    /// test, and otherwise after `WRAPPING_KEY_DAYS`. `tested` is the day of the tested backup's key. The log says that
+    /// all keys from before `destroyed_before` are destroyed already. Returns the new such day, or `None` if it didn't
+    /// change.
     pub fn destroy_old(
         &self,
         tested: Option<Day>,
-        oldest_backup: Day,
+        destroyed_before: Day,
         now: Timestamp,
     ) -> Result<Option<Day>, StoreError> {
         let today = Day::of(now);
-        let oldest =
+        let oldest_in_use =
             self.with_keys(|inner| Ok(inner.table_keys.first().map_or(today, |key| key.day)))?;
-        let due = today.minus(WRAPPING_KEY_DAYS);
-        let first_kept = tested.map_or(due, |tested| tested.max(due)).min(oldest);
-        if !self.wrapping.can_destroy() || first_kept <= oldest_backup {
+        let oldest_allowed = today.minus(WRAPPING_KEY_DAYS);
+        // A tested backup replaces all backups under older keys.
+        let oldest_for_backups = tested.map_or(oldest_allowed, |tested| tested.max(oldest_allowed));
+        // The database's own key is kept however old it is, because all personal data would be lost with it.
+        let first_kept = oldest_for_backups.min(oldest_in_use);
+        if !self.wrapping.can_destroy() || first_kept <= destroyed_before {
             return Ok(None);
         }
-        let mut day = oldest_backup.max(today.minus(MAX_DAYS_BACK));
+        let mut day = destroyed_before.max(today.minus(MAX_DAYS_BACK));
         // Most days have no key, and destroying none is no error. So after a crash, all of this can be repeated.
         while day < first_kept {
             self.wrapping.destroy(&day.to_string()).map_err(wrap_failed)?;

@@ -242,8 +242,7 @@ fn follow(export: &Path, home: &Path) {
         witness_key: [0; 32],
     };
     let passphrase = Secret::new(b"bench".to_vec());
-    let sealer = Sealer::open(home, &passphrase);
-    let sealer = sealer.or_else(|_| Sealer::create(home, &passphrase)).unwrap();
+    let sealer = Sealer::open_or_create(home, &passphrase).unwrap();
     let started = Instant::now();
     let snapshot = snapshot::read(home, &sealer, &pinned);
     let follower = Follower::open(export, journal, pinned, clock(), snapshot).unwrap();

@@ -97,6 +97,15 @@ impl Sealer {
         Self::open_under(directory, &KeySource::passphrase(passphrase))
     }
 
+    /// Opens a data directory, or creates it if it has no salt yet.
+    pub fn open_or_create(directory: &Path, passphrase: &Secret) -> Result<Self, SealError> {
+        if matches!(directory.join(MARK).try_exists(), Ok(false)) {
+            Self::create(directory, passphrase)
+        } else {
+            Self::open(directory, passphrase)
+        }
+    }
+
     /// Like [`Sealer::create`], with any kind of key.
     pub fn create_under(directory: &Path, source: &KeySource) -> Result<Self, SealError> {
         make_private_folder(directory)?;

@@ -127,6 +127,16 @@ fn a_sealed_file_opens_only_with_its_passphrase_and_context() {
 }
 
 #[test]
+fn a_wrong_passphrase_is_not_taken_for_a_first_start() {
+    let home = tempdir().unwrap();
+    let data = home.path().join("data");
+    Sealer::open_or_create(&data, &secret("right")).unwrap();
+    let wrong = Sealer::open_or_create(&data, &secret("wrong"));
+    assert!(matches!(wrong, Err(SealError::Refused { .. })));
+    Sealer::open_or_create(&data, &secret("right")).unwrap();
+}
+
+#[test]
 fn a_data_directory_with_access_for_others_is_refused() {
     let home = tempdir().unwrap();
     let data = home.path().join("data");

@@ -61,9 +61,7 @@ impl PagesConfig {
         let SiteParts { data, passphrase, custody, store, server, name } = parts;
         let failed = |error: &dyn ToString| error.to_string();
         let folder = data.join("sign-in");
-        let sealer = Sealer::open(&folder, passphrase);
-        // At the first start there is no folder yet.
-        let sealer = sealer.or_else(|_new| Sealer::create(&folder, passphrase));
+        let sealer = Sealer::open_or_create(&folder, passphrase);
         let sealer = Arc::new(sealer.map_err(|error| failed(&error))?);
         let config = SignInConfig {
             origin: self.origin.clone(),

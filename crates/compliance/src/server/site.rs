@@ -13,7 +13,7 @@ use strongroom_api::{
     sign_in::{CharterFacts, SignIn, SignInParts},
     state::ServerState,
 };
-use strongroom_secrets::{Sealer, Secret};
+use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
 use strongroom_store::{LogLocation, Options};
 use tokio::{net::TcpListener, sync::watch};
 
@@ -23,6 +23,10 @@ use crate::{
     private::Store,
     travel::Ids,
 };
+
+/// An empty file in the data directory, which shows that the pages have been served. It is outside the folder with the
+/// accounts, so that the server notices if that folder is lost.
+const SERVED_MARK: &str = "pages-served";
 
 /// `[pages]` in `compliance.toml`.
 #[derive(Clone, Deserialize)]
@@ -73,17 +77,20 @@ impl PagesConfig {
         let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await;
         let state = state.map_err(|error| failed(&error))?;
         let log = custody.log();
+        let served_mark = data.join(SERVED_MARK);
         let parts = SignInParts {
             program: Program::Compliance,
             state,
             sealer,
             charter: CharterFacts::new(move |see| log.read(see)),
             clock: Arc::new(clock::now),
-            // This matters only after the state was lost. Then nothing else shows that this server has served before.
-            has_served: false,
+            // If the accounts are lost, so is the list of used invitations. Then `SignIn` ends all invitations.
+            has_served: served_mark.try_exists().map_err(|error| failed(&error))?,
         };
         let sign_in = SignIn::open(&config, self.listen, parts).await;
         let sign_in = Arc::new(sign_in.map_err(|error| failed(&error))?);
+        // Written after the state was first used, so that a crash in the first start ends no invitations.
+        write_durably(&served_mark, b"", Existing::Replace).map_err(|error| failed(&error))?;
         // Browsers send a host's cookies to all its ports, so each server would get the other one's sessions.
         sign_in.site().require_other_host(server).map_err(|error| failed(&error))?;
         let rates = Arc::new(RateLimits::new(&Limits::default()));

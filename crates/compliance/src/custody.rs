@@ -172,7 +172,7 @@ impl Custody {
         if answer != Verdict::Clear {
             return Ok(answer);
         }
-        let is_reviewed = self.0.reviews.has(&self.0.log, about, check);
+        let is_reviewed = self.0.reviews.is_added_or_sampled(&self.0.log, about, check);
         let is_reviewed = is_reviewed.map_err(|error| StepError::Unavailable(error.to_string()))?;
         Ok(if is_reviewed { Verdict::Waiting(Party::People) } else { answer })
     }

@@ -1,5 +1,8 @@
-//! Transfers and deposits about which compliance officers decide although no check has found anything: a sample, and
-//! those that a case stops. Nobody can tell one from the other, or from a doubtful name.
+//! The transfers and deposits about which compliance officers decide.
+//!
+//! [`open_payments`] and [`for_officers`] find in the log what waits for officers, for whatever reason. [`Reviews`]
+//! makes payments wait although no check has found anything: a sample, and those that a case stops. In the log, nobody
+//! can tell one from the other, or from a doubtful name.
 
 use crate::{VerifiedLog, travel::Ids};
 use std::{
@@ -16,9 +19,10 @@ use strongroom_domain::{
 use strongroom_secrets::{DurableFileError, Existing, write_durably};
 use uuid::Uuid;
 
-/// The folder with a file for each such transfer and deposit. It names the check that officers answer.
+/// The folder with a file for each payment that is sampled or that a case stops. It names the check that officers answer.
 const FOLDER: &str = "reviews";
 
+/// The payments that wait for officers although no check has found anything.
 pub(crate) struct Reviews {
     folder: PathBuf,
     ids: Ids,
@@ -26,7 +30,7 @@ pub(crate) struct Reviews {
 
 /// The first check of the policy that officers haven't answered yet.
 pub(crate) fn first_open(state: &State, about: &About) -> Option<Check> {
-    // Only answers of officers have no period.
+    // The compliance server's answers count only for a period. An answer without one is from officers.
     let is_cleared_by_officers = |check: &Check| {
         newest_answer(state, about, check)
             .is_some_and(|newest| newest.answer == Verdict::Clear && newest.period.is_none())
@@ -34,8 +38,8 @@ pub(crate) fn first_open(state: &State, about: &About) -> Option<Check> {
     checks_of(state, about).ok()?.into_keys().find(|check| !is_cleared_by_officers(check))
 }
 
-/// The payments that aren't over and follow this one: first deposits, then transfers, the newest first. Old transfers
-/// are rarely waiting for officers, but are kept here until they are settled.
+/// The payments that aren't over and follow `after`: first deposits, then transfers. The newest transfers come first,
+/// because `State::open_transfers` has each until it is settled, and the old ones rarely wait for officers.
 pub fn open_payments(state: &State, after: Option<&About>) -> impl Iterator<Item = About> {
     let (deposit, transfer) = match after {
         Some(About::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
@@ -90,8 +94,9 @@ impl Reviews {
         write_durably(&self.path(about), check.to_string().as_bytes(), Existing::Replace)
     }
 
-    /// Whether officers decide about this check, whatever it finds.
-    pub(crate) fn has(
+    /// Returns whether officers decide about this check, whatever it finds. A payment that falls into the sample is
+    /// added first, so that the answer stays the same if the policy changes.
+    pub(crate) fn is_added_or_sampled(
         &self,
         log: &VerifiedLog,
         about: &About,

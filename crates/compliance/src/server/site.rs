@@ -1,4 +1,4 @@
-//! Serves the pages of compliance officers, and the questions to contacts at other institutions.
+//! Sets up the sign-in for the compliance server's pages, and serves them. The pages are in [`crate::pages`].
 
 use std::{net::SocketAddr, path::Path, sync::Arc};
 
@@ -34,9 +34,10 @@ const SERVED_MARK: &str = "pages-served";
 pub(crate) struct PagesConfig {
     /// Where the pages are served. Default: 127.0.0.1:8506.
     pub(crate) listen: SocketAddr,
-    /// As in the custody server's `[sign_in]`, but another one. People have a passkey for each.
+    /// The address of these pages in a browser. Its host must differ from the custody server's, so people have one
+    /// passkey for each server.
     origin: Option<String>,
-    /// As in the custody server's `[sign_in]`.
+    /// The proxies whose `X-Forwarded-For` is believed.
     trusted_proxies: Option<Vec<IpNet>>,
 }
 
@@ -71,6 +72,7 @@ impl PagesConfig {
             origin: self.origin.clone(),
             trusted_proxies: self.trusted_proxies.clone(),
         };
+        // The location only tells `ServerState` to use SQLite. This server writes no log, so `log.db` is never opened.
         let location = LogLocation::Sqlite(folder.join("log.db"));
         let file = folder.join("state.db");
         let options = Options::default();

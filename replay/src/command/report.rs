@@ -73,13 +73,14 @@ impl Report {
         let digest = report.write(&self.out).map_err(|error| unreadable(&error))?;
         let violation = |refusal: Refusal| Finding::of(Fault::Violation, refusal.to_string());
         let charter = verifier.state().charter.in_force().map_err(violation)?;
-        let signer = self.signature.as_deref().map(|path| report_signer(path, charter, digest));
-        let signer = signer.transpose()?;
+        let signed_by =
+            self.signature.as_deref().map(|path| person_who_signed(path, charter, digest));
+        let signed_by = signed_by.transpose()?;
         if output.json {
-            print_result(&serde_json::json!({ "sha256": digest, "signed_by": signer }));
+            print_result(&serde_json::json!({ "sha256": digest, "signed_by": signed_by }));
         } else {
             print_line(&format!("report        {}, SHA-256 {digest}", self.out.display()));
-            if let Some(person) = signer {
+            if let Some(person) = signed_by {
                 print_line(&format!("signed by     {person}"));
             }
             output.warn_if_unpinned(&expected);
@@ -89,7 +90,7 @@ impl Report {
 }
 
 /// Returns the person whose key signed the report.
-fn report_signer(
+fn person_who_signed(
     path: &Path,
     charter: &CharterInForce,
     report: Digest,
@@ -104,6 +105,11 @@ fn report_signer(
     match key_owners.next() {
         Some(person) if is_valid => Ok(person.id),
         Some(_) => Err(Finding::of(Fault::BadSignature, "the signature is for another report")),
-        None => Err(Finding::of(Fault::BadSignature, "nobody in the charter has this key")),
+        // A signature has no date, so a key that was removed could have been stolen, and have signed since.
+        None => Err(Finding::of(
+            Fault::BadSignature,
+            "nobody in the charter has this key at the end of this log: if it was removed after it signed, \
+             check an export from before its removal",
+        )),
     }
 }

@@ -6,6 +6,7 @@ use rustls::{
     ServerConfig, SupportedProtocolVersion,
     crypto::ring,
     pki_types::{PrivatePkcs8KeyDer, ServerName},
+    sign::{CertifiedKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
 use strongroom_signer_connection::TLS_NAME;
@@ -44,12 +45,14 @@ async fn talks(
     let identity = ClientIdentity { certificate: us.certificate.clone(), key: us.private() };
     let ours = client_config(&identity, pinned.certificate.clone()).unwrap();
     let provider = Arc::new(ring::default_provider());
+    // Unlike `with_single_cert`, this doesn't demand that the key belongs to the certificate.
+    let signing_key = provider.key_provider.load_private_key(key).unwrap();
+    let presented = SingleCertAndKey::from(CertifiedKey::new(chain, signing_key));
     let theirs = ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(versions)
         .unwrap()
         .with_no_client_auth()
-        .with_single_cert(chain, key)
-        .unwrap();
+        .with_cert_resolver(Arc::new(presented));
     let (client_end, server_end) = duplex(1 << 16);
     let name = ServerName::try_from(TLS_NAME).unwrap();
     let (ours, _theirs) = tokio::join!(
@@ -67,6 +70,8 @@ async fn only_the_holder_of_the_pinned_certificate_is_accepted() {
     let chain = |party: &Party| vec![party.certificate.clone()];
     assert!(talks(&pinned, chain(&pinned), pinned.private(), &tls13).await);
     assert!(!talks(&pinned, chain(&other), other.private(), &tls13).await);
+    // Anybody can copy the pinned certificate, but not sign the handshake with its key.
+    assert!(!talks(&pinned, chain(&pinned), other.private(), &tls13).await);
     // The same key in another certificate is refused, because the certificate is pinned.
     let again = Party::with_key(KeyPair::try_from(pinned.key.serialize_der()).unwrap());
     assert!(!talks(&pinned, chain(&again), again.private(), &tls13).await);

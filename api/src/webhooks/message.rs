@@ -6,11 +6,10 @@ use serde_json::{Map, Value, json};
 use strongroom_domain::{Event, ProposalId, RecordedEvent, Stream, Timestamp, TransferId};
 use uuid::Uuid;
 
-/// Fields of events that contain ids, but not of people.
-const IDS: [&str; 11] = [
+/// The fields of events that contain ids, but not of people. Only texts count, so an attempt's number isn't an id.
+const IDS: [&str; 10] = [
     "account",
     "asset",
-    "attempt",
     "deposit",
     "difference",
     "freeze",

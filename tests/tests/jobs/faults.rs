@@ -108,8 +108,9 @@ impl Faults {
         if fault.is_after() {
             effect();
         }
-        let crashes = matches!(fault, Fault::CrashBefore | Fault::CrashAfter);
-        self.crashed.store(crashes, Ordering::Relaxed);
+        if matches!(fault, Fault::CrashBefore | Fault::CrashAfter) {
+            self.crashed.store(true, Ordering::Relaxed);
+        }
         Err(NoAnswer)
     }
 

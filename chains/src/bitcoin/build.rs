@@ -1,7 +1,7 @@
 //! Builds the unsigned transaction of an [`Intent`] and a [`Plan`], which has chosen the UTXOs, the
 //! change and the fee.
 
-use super::{Chain, Destination, Lock, Plan, UnsignedTx, outpoint};
+use super::{Chain, DecodeError, Destination, Lock, Plan, UnsignedTx, outpoint};
 use crate::{AddressError, KeyError};
 use bitcoin::{
     Amount as Sats, Psbt, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness,
@@ -33,7 +33,7 @@ pub enum BuildError {
     #[error("an amount is above the total supply of the network")]
     OutOfRange,
     #[error("the built transaction is invalid: {0}")]
-    Malformed(#[from] super::DecodeError),
+    Malformed(#[from] DecodeError),
 }
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
@@ -86,13 +86,19 @@ pub(super) fn build_with<K: Into<Lock>>(
         input: inputs,
         output: outputs,
     };
-    let mut psbt = Psbt::from_unsigned_tx(transaction).map_err(|_| BuildError::OutOfRange)?;
+    let mut psbt = empty_psbt(transaction)?;
     for (input, coin) in psbt.inputs.iter_mut().zip(&coins) {
         let lock = lock(key_of, coin.path)?;
         *input = lock.fields(chain)?;
         input.witness_utxo = Some(output(coin.amount, lock.destination(chain)?.script())?);
     }
     Ok(UnsignedTx::of(chain, psbt)?)
+}
+
+/// Returns a PSBT without any fields. Fails if an input is signed already.
+pub(super) fn empty_psbt(transaction: Transaction) -> Result<Psbt, DecodeError> {
+    Psbt::from_unsigned_tx(transaction)
+        .map_err(|error| DecodeError::NotAPsbt { reason: error.to_string() })
 }
 
 /// Sorts as BIP 69 says.

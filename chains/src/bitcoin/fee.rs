@@ -15,7 +15,8 @@ pub const KEY_PATH_INPUT: WeightUnits = WeightUnits(4 * 41 + 66);
 /// A Taproot output: amount 8, length 1, script 34.
 pub(super) const TAPROOT_OUTPUT: WeightUnits = WeightUnits(4 * 43);
 
-/// Script length of a change output, which is always Taproot.
+/// The length of a Taproot script, with which the change of a child (CPFP) is weighed. Other wallets have other change:
+/// P2WSH is as long, and Bitcoin Cash's P2PKH is shorter.
 pub(super) const CHANGE_SCRIPT: usize = 34;
 
 /// The heaviest transaction that nodes relay: Bitcoin Core's `MAX_STANDARD_TX_WEIGHT`.

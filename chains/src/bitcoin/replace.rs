@@ -7,7 +7,7 @@ use super::{
     fee::{MAX_STANDARD, WeightUnits, fee, rate, weight, weight_with},
     multisig::MultisigBuildError,
 };
-use bitcoin::{Amount as Sats, Psbt, TxOut};
+use bitcoin::{Amount as Sats, TxOut};
 use strongroom_domain::{AddressPath, Amount, Branch};
 
 /// The fee limits of a new transaction.
@@ -114,7 +114,7 @@ pub fn replace(
         weight: &|scripts| weight(inputs, scripts),
     };
     transaction.output = replaced.with_higher_fee(transaction.output, bid)?;
-    let mut psbt = Psbt::from_unsigned_tx(transaction).map_err(|_| BidError::OutOfRange)?;
+    let mut psbt = build::empty_psbt(transaction)?;
     for (input, earlier_input) in psbt.inputs.iter_mut().zip(&earlier.psbt.inputs) {
         input.witness_utxo.clone_from(&earlier_input.witness_utxo);
         input.tap_internal_key = earlier_input.tap_internal_key;

@@ -91,6 +91,8 @@ rules! {
     ApprovalSignature = "approval-signature",
     /// The proposal is not open, or does not exist.
     ProposalNotOpen = "proposal-not-open",
+    /// The command is not for this kind of proposal.
+    ProposalKind = "proposal-kind",
     /// The proposal has expired, or would expire too late.
     ProposalExpiry = "proposal-expiry",
     /// Only the maker may do this.

@@ -16,7 +16,7 @@ fn policy_of(state: &State, id: ProposalId) -> Result<(&Proposal, &Answers, &Pol
     let proposal = find(state, id)?;
     let answers = open_answers(proposal)?;
     let Subject::PolicyChange(policy) = &answers.opened.subject else {
-        return Err(Refusal::new(Rule::PolicyInvalid, "the proposal isn't about a policy"));
+        return Err(Refusal::new(Rule::ProposalKind, "the proposal isn't about a policy"));
     };
     Ok((proposal, answers, policy))
 }

@@ -97,7 +97,7 @@ pub(super) fn propose(
 ) -> Result<Events, Refusal> {
     if matches!(subject, Subject::Transfer(_) | Subject::KeyCeremony(_) | Subject::ChangeKey(_)) {
         let reason = "transfers, keys and changes of keys have requests of their own";
-        return Err(Refusal::new(Rule::PolicyInvalid, reason));
+        return Err(Refusal::new(Rule::ProposalKind, reason));
     }
     let NewProposal { id, maker, .. } = new_proposal;
     let quorums = subject.quorums(state)?;

@@ -51,7 +51,7 @@ pub(crate) fn eth<const SEED: u8, const OTHER: u8>() -> Facts {
         destination: address(OTHER),
         prove: |text| {
             let payload = payload(Protocol::Pkcs11Secp256k1, 1, text);
-            Bytes(low(&secret(SEED), &payload.hash().unwrap()).to_bytes().to_vec())
+            Bytes(sign_low_s(&secret(SEED), &payload.hash().unwrap()).to_bytes().to_vec())
         },
     }
 }
@@ -81,7 +81,7 @@ fn ltc() -> Facts {
 pub(crate) fn sign(side: Side, payload: &SigningPayload) -> [u8; 64] {
     let hash = payload.hash().unwrap();
     if side == ETH {
-        return low(&secret(ETH_SEED), &hash).to_bytes().into();
+        return sign_low_s(&secret(ETH_SEED), &hash).to_bytes().into();
     }
     let group = GroupKey::from_bytes(&public(&secret(LTC_SEED))).unwrap();
     let offset = group.child(payload.path.unwrap()).unwrap().offset();
@@ -93,7 +93,7 @@ pub(crate) fn sign(side: Side, payload: &SigningPayload) -> [u8; 64] {
 }
 
 /// A signature with a low s value. Others are refused.
-pub(crate) fn low(key: &SigningKey, digest: &[u8; 32]) -> Signature {
+pub(crate) fn sign_low_s(key: &SigningKey, digest: &[u8; 32]) -> Signature {
     let signature: Signature = key.sign_prehash(digest).unwrap();
     signature.normalize_s().unwrap_or(signature)
 }
@@ -113,7 +113,7 @@ pub(crate) fn unsigned(intent: &Intent, account_nonce: u64) -> UnsignedTx {
 /// Signs with the key of this seed. Only with [`ETH_SEED`], the wallet's key signs.
 pub(crate) fn signed(unsigned: &UnsignedTx, seed: u8) -> SignedTx {
     let key = secret(seed);
-    let signature = low(&key, &unsigned.signing_hash());
+    let signature = sign_low_s(&key, &unsigned.signing_hash());
     unsigned.assemble(&public(&key), &signature.to_bytes().into()).unwrap()
 }
 

@@ -292,8 +292,8 @@ impl Bank {
         Desk { store: &self.store, ids: &self.ids, folder: self.folder.path(), now: now() }
     }
 
-    /// How many messages about payments to the client every step reads.
-    pub(crate) async fn general_messages(&self) -> usize {
+    /// Counts the messages to the client that aren't filed under a payment yet. Every step reads all of them.
+    pub(crate) async fn unfiled_messages(&self) -> usize {
         let address = self.house.lock().await.eth.deposit.clone();
         let place = self.ids.payers(ETH.network, &address);
         self.store.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()

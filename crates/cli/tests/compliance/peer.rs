@@ -14,8 +14,8 @@ use tempfile::TempDir;
 pub(crate) struct Peer {
     process: Child,
     lines: Lines<BufReader<ChildStdout>>,
-    /// What it said while a test waited for something else.
-    pub(crate) before: Vec<Value>,
+    /// The lines that it printed while a test waited for another one.
+    pub(crate) unread: Vec<Value>,
     /// Its host, TLS key and travel address.
     pub(crate) own: Value,
     _folder: TempDir,
@@ -38,8 +38,8 @@ impl Peer {
         let mut process = python.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let lines = BufReader::new(process.stdout.take().unwrap()).lines();
         let mut peer =
-            Self { process, lines, before: Vec::new(), own: Value::Null, _folder: folder };
-        peer.own = peer.told("host");
+            Self { process, lines, unread: Vec::new(), own: Value::Null, _folder: folder };
+        peer.own = peer.next_line_with("host");
         peer
     }
 
@@ -56,17 +56,22 @@ impl Peer {
         }
     }
 
-    /// The next line that has this field.
-    pub(crate) fn told(&mut self, field: &str) -> Value {
-        if let Some(place) = self.before.iter().position(|line| line.get(field).is_some()) {
-            return self.before.remove(place);
+    /// Waits for the next request that the bank sends to the peer: its `path`, its `body` and the names in it.
+    pub(crate) fn next_request(&mut self) -> Value {
+        self.next_line_with("path")
+    }
+
+    /// Waits for the next line that has this field.
+    fn next_line_with(&mut self, field: &str) -> Value {
+        if let Some(place) = self.unread.iter().position(|line| line.get(field).is_some()) {
+            return self.unread.remove(place);
         }
         loop {
             let line: Value = serde_json::from_str(&self.lines.next().unwrap().unwrap()).unwrap();
             if line.get(field).is_some() {
                 return line;
             }
-            self.before.push(line);
+            self.unread.push(line);
         }
     }
 
@@ -78,6 +83,6 @@ impl Peer {
     /// Like [`Self::send`], with the script's other fields.
     pub(crate) fn send_as(&mut self, message: &Value) -> Value {
         writeln!(self.process.stdin.as_mut().unwrap(), "{message}").unwrap();
-        self.told("status")
+        self.next_line_with("status")
     }
 }

@@ -1,10 +1,14 @@
 //! What institutions tell each other about payments, and how clients prove that an address is their own. Before a
 //! payment, the payer's institution sends an inquiry with both names to the payee's, which agrees or refuses. A client
 //! proves an address by a signature with its key, or by a test payment from it.
+//!
+//! A [`Bank`] is an institution with our compliance server and one client. Its `house` is the custody server's log and
+//! state, its `desk` is what the operators' commands use, and `work` runs the compliance server's job until it waits.
+//! A [`Peer`] is another institution, written in Python, which sends whatever a test tells it.
 
 use crate::{
     bank::Bank,
-    book::{HALF, eth, house, house_with, low, public, secret},
+    book::{HALF, eth, house, house_with, public, secret, sign_low_s},
     peer::Peer,
     world::{CLIENT, ETH, MAKER, OFFICER, transfer},
 };
@@ -28,6 +32,10 @@ const LEI: &str = "529900T8BM49AURSDO55";
 const TRANSACTION: &str = "5555555555555555555555555555555555555555555555555555555555555555";
 /// A whole ether has so many units.
 const ETHER: u128 = 2 * HALF;
+/// The seed of the key of a bank's wallet.
+const WALLET_SEED: u8 = 7;
+/// The seed of the key of the address that [`Bank::pay`] pays.
+const DESTINATION_SEED: u8 = 8;
 
 async fn bank() -> Bank {
     Bank::open(LEI, "Smith, Alice", house).await
@@ -48,8 +56,8 @@ fn stranger() -> Address {
 /// One institution pays a client of the other one, which recognises the payment. Calls can get lost meanwhile.
 async fn agree_and_pay(loses_calls: bool) -> [Bank; 2] {
     let sender = bank().await;
-    // The first institution pays to the address of this one's wallet.
-    let other = |log: &Path| house_with(log, eth::<8, 7>());
+    // The payee's bank has the two keys the other way round, so that its wallet has the address that the sender pays.
+    let other = |log: &Path| house_with(log, eth::<DESTINATION_SEED, WALLET_SEED>());
     let payee = Bank::open("5493001KJTIIGC8Y1R12", "Jones, Bob", other).await;
     sender.admit(&payee.known_as).await;
     payee.admit(&sender.known_as).await;
@@ -127,7 +135,7 @@ async fn only_the_institution_of_the_payee_can_agree() {
     let to = peer.own["address"].as_str().unwrap().to_owned();
     let transfer = bank.pay("Jones, Bob", Holder::Institution(to)).await;
     bank.work().await;
-    let inquiry = peer.told("path");
+    let inquiry = peer.next_request();
     let names = [&inquiry["originator"], &inquiry["beneficiary"]];
     assert_eq!(names, [&json!(["Smith, Alice"]), &json!(["Jones, Bob"])]);
     let callback = inquiry["body"]["callback"].as_str().unwrap();
@@ -142,7 +150,7 @@ async fn only_the_institution_of_the_payee_can_agree() {
     assert_eq!(answer(), Some(Verdict::Refuse));
 }
 
-/// Asks about a payment to the bank's client, in the form of 2020.
+/// An inquiry about a payment to the bank's client. The names are in the 2020 edition of the data standard IVMS 101.
 fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
     let person = |name: &str| {
         let name = json!({ "primaryIdentifier": name, "nameIdentifierType": "LEGL" });
@@ -180,7 +188,7 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     }
     bank.work().await;
     let callbacks = [(); 2].map(|()| {
-        let approved = &peer.told("path")["body"]["approved"];
+        let approved = &peer.next_request()["body"]["approved"];
         assert!(approved["address"].is_string(), "{approved}");
         approved["callback"].as_str().unwrap().to_owned()
     });
@@ -197,7 +205,7 @@ async fn a_message_counts_once_and_only_for_its_amount() {
     peer.send(&to, &say);
     bank.work().await;
     assert_eq!(bank.asked_by().await, [Some(peer.known_as().name)]);
-    assert_eq!(peer.before, [] as [Value; 0], "the repeated inquiry had an effect");
+    assert_eq!(peer.unread, [] as [Value; 0], "the repeated inquiry had an effect");
 }
 
 /// Otherwise each step takes longer for a client who gets many payments.
@@ -207,7 +215,7 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
     let mut peer = Peer::of(&bank);
     bank.admit(&peer.known_as()).await;
     let to = travel_address(&bank).await;
-    let before = bank.general_messages().await;
+    let before = bank.unfiled_messages().await;
     for number in ["1", "2"] {
         let say = inquiry(&peer, "Smith Alice", 1.0);
         let message = json!({ "to": to, "say": say, "number": number });
@@ -220,7 +228,7 @@ async fn messages_about_earlier_payments_are_not_read_or_taken_again() {
         // The sender doesn't know that it arrived.
         assert_eq!(peer.send_as(&message)["status"], 200);
         bank.work().await;
-        assert_eq!(bank.general_messages().await, before, "after payment {number}");
+        assert_eq!(bank.unfiled_messages().await, before, "after payment {number}");
     }
 }
 
@@ -249,7 +257,7 @@ async fn an_institution_gets_messages_at_its_own_host_only() {
     let to = peer.own["address"].as_str().unwrap().to_owned();
     bank.pay("Jones, Bob", Holder::Institution(to)).await;
     bank.work().await;
-    let inquiry = peer.told("path");
+    let inquiry = peer.next_request();
     let address = bank.house.lock().await.eth.destination.clone();
     let say =
         json!({ "approved": { "address": address, "callback": "http://127.0.0.1:9/internal" } });
@@ -266,6 +274,7 @@ async fn a_stranger_learns_nothing_about_clients() {
     let mut stranger = Peer::of(&bank);
     let to = travel_address(&bank).await;
     let say = inquiry(&stranger, "Smith Alice", 1.0);
+    // A travel address of no client: the peer replaces `*` by a random id, and `?t=i` marks an inquiry.
     let nowhere = format!("https://{}/*?t=i", bank.known_as.host);
     assert_eq!(stranger.send(&to, &say), stranger.send(&nowhere, &say));
     bank.work().await;
@@ -304,7 +313,7 @@ async fn the_journal_says_who_read_names_by_a_command() {
     assert_eq!(bank.readers(), [MAKER; 3]);
 }
 
-/// What the wallet of a client with this key signs. The address that [`Bank::pay`] pays belongs to the key with seed 8.
+/// Signs a text as a client's own wallet does, with the key of this seed.
 pub(crate) async fn signed(bank: &Bank, seed: u8, text: &str) -> String {
     let house = bank.house.lock().await;
     let sender = Context::of(&house.state, ETH.wallet()).unwrap().sender();
@@ -313,7 +322,8 @@ pub(crate) async fn signed(bank: &Bank, seed: u8, text: &str) -> String {
     let sender = Sender { key: &key, ..sender };
     let form = messages(ETH.network).unwrap();
     let hash = form.message(sender, text).unwrap().sign.hash().unwrap();
-    form.assemble_message(sender, text, &low(&secret(seed), &hash).to_bytes().into()).unwrap()
+    form.assemble_message(sender, text, &sign_low_s(&secret(seed), &hash).to_bytes().into())
+        .unwrap()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -329,13 +339,13 @@ async fn a_signature_proves_one_address_of_one_client() {
 
     let own_address = (CLIENT, ETH.network, &address);
     let text = bank.desk().challenge(own_address).unwrap();
-    let right = signed(&bank, 8, &text).await;
+    let right = signed(&bank, DESTINATION_SEED, &text).await;
     let refused = |own_address, signature: &str| {
         bank.desk().prove(own_address, signature).unwrap_err().to_string()
     };
     let other = signed(&bank, 9, &text).await;
     assert!(refused(own_address, &other).contains("make a test payment"));
-    let earlier = signed(&bank, 8, &text.replace("Date: 20", "Date: 19")).await;
+    let earlier = signed(&bank, DESTINATION_SEED, &text.replace("Date: 20", "Date: 19")).await;
     assert!(refused(own_address, &earlier).contains(&text));
     for others in
         [(ClientId(Uuid::from_u128(9)), network, &address), (CLIENT, network, &stranger())]
@@ -385,7 +395,7 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
         bank.erase_what_is_due().await;
         assert!(has(payee, Purpose::TravelRule) && has(CLIENT.into(), Purpose::Identity));
     }
-    // The order is nowhere else.
+    // The order is stored only with the payee's identity, so erasing that ends the order.
     desk.store.erase(payee, Purpose::Identity, desk.now).unwrap();
     bank.erase_what_is_due().await;
     assert!(!has(payee, Purpose::TravelRule) && !has(CLIENT.into(), Purpose::Identity));
@@ -401,5 +411,5 @@ async fn messages_about_an_erased_client_are_not_stored() {
     bank.erase_what_is_due().await;
     let say = inquiry(&peer, "Smith Alice", 1.0);
     assert_eq!(peer.send(&to, &say)["status"], 200, "the sender doesn't learn it");
-    assert_eq!(bank.general_messages().await, 0);
+    assert_eq!(bank.unfiled_messages().await, 0);
 }

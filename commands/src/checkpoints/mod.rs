@@ -86,15 +86,15 @@ struct Shared {
     bus: Bus,
     board: Board,
     /// The newest checkpoint on disk.
-    kept: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
+    on_disk: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
     witnesses: Vec<Arc<TrackedWitness>>,
     signer: Arc<dyn CheckpointSigner>,
     keeper: Arc<dyn CheckpointKeeper>,
     settings: Settings,
     /// The highest position that a caller waits for.
-    wanted: AtomicU64,
+    wanted_position: AtomicU64,
     /// The number of callers that wait for cosignatures.
-    waiting: AtomicUsize,
+    waiting_callers: AtomicUsize,
     /// Wakes the job for an item.
     requests: mpsc::UnboundedSender<Item>,
     started: Instant,
@@ -108,7 +108,7 @@ impl Checkpoints {
         let CheckpointParts { bus, board, witnesses, signer, keeper, settings } = parts;
         let (requests, requested) = mpsc::unbounded_channel();
         let shared = Arc::new(Shared {
-            kept: watch::Sender::new(board.newest()),
+            on_disk: watch::Sender::new(board.newest()),
             bus,
             board,
             witnesses: witnesses
@@ -118,8 +118,8 @@ impl Checkpoints {
             signer,
             keeper,
             settings,
-            wanted: AtomicU64::new(0),
-            waiting: AtomicUsize::new(0),
+            wanted_position: AtomicU64::new(0),
+            waiting_callers: AtomicUsize::new(0),
             requests,
             started: Instant::now(),
             last_round: Arc::default(),
@@ -148,7 +148,7 @@ impl Checkpoints {
         let now_s = shared.bus.now().micros() / 1_000_000;
         // Signers refuse older cosignatures than `max_age_s`. Half of that is left for the order.
         let since = now_s.saturating_sub(max_age_s / 2);
-        let _waiting = Waiting::one(&shared.waiting);
+        let _waiting = Waiting::one(&shared.waiting_callers);
         let is_enough = |newest: &NewestCheckpoints| newest.cosigners(position, since) >= needed;
         if shared.reach(position, shared.board.news(), is_enough).await? {
             return Ok(());
@@ -168,7 +168,7 @@ impl Checkpoints {
         let covers = |kept: &Option<Arc<CosignedCheckpoint>>| {
             kept.as_ref().is_some_and(|kept| kept.origin == origin && kept.head.size >= position)
         };
-        let reached = shared.reach(position, shared.kept.subscribe(), covers).await?;
+        let reached = shared.reach(position, shared.on_disk.subscribe(), covers).await?;
         let published = self.published().filter(|_| reached);
         published
             .ok_or_else(|| shared.uncovered(position, "witnesses are still being asked".to_owned()))
@@ -176,7 +176,7 @@ impl Checkpoints {
 
     /// The newest checkpoint on disk.
     pub fn published(&self) -> Option<Arc<CosignedCheckpoint>> {
-        self.0.kept.borrow().clone()
+        self.0.on_disk.borrow().clone()
     }
 
     /// The checkpoints to bring to an offline signer that has read the log up to `position`, the smallest
@@ -232,7 +232,7 @@ impl Shared {
         if position > end {
             return Err(Uncovered { position, reason: format!("the log ends at {end}") });
         }
-        self.wanted.fetch_max(position, Ordering::Relaxed);
+        self.wanted_position.fetch_max(position, Ordering::Relaxed);
         if !is_enough(&news.borrow()) {
             self.request(Item::Round);
         }

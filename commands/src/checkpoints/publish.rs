@@ -1,6 +1,10 @@
 //! The job that publishes checkpoints in rounds. In each round it asks the witnesses to cosign the log's head. A round
 //! begins for new entries, for callers that need newer cosignatures, and every minute while a witness is silent.
 //! Otherwise an idle log has none. Callers that begin to wait during a round share the next one.
+//!
+//! A round posts its checkpoint on the `board`, which is in memory and from which signers get it. Then the `keeper`
+//! writes it to disk, and `on_disk` shows it to outsiders. The keeper also writes some *earlier* checkpoints, which
+//! prove to a signer that was away how old the entries are that it missed (see `history`).
 
 use super::{CosignedCheckpoint, Shared, round};
 use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
@@ -25,9 +29,10 @@ pub(super) struct Publisher(pub(super) Arc<Shared>);
 pub(super) enum Item {
     /// Ask the witnesses to cosign the log's head.
     Round,
-    /// Write the newest checkpoint to disk.
+    /// Write the newest checkpoint to disk. A round requests this after it has posted one.
     Keep,
-    /// Report a witness that doesn't cosign, even if the others are enough.
+    /// Report a witness that doesn't cosign, even if the others are enough. A round requests this for each such
+    /// witness (`round.rs`), so it is not among the job's initial items.
     Witness(String),
 }
 
@@ -74,22 +79,25 @@ impl Job for Publisher {
 impl Publisher {
     /// Runs a round if enough new entries, a caller or a silent witness needs one, and waits otherwise.
     async fn round(&self, last: &mut Option<Instant>) -> Result<Next, StepError> {
-        let Shared { bus, settings, health, wanted, waiting, started, .. } = &*self.0;
+        let Shared { bus, settings, health, wanted_position, waiting_callers, started, .. } =
+            &*self.0;
         let end = bus.log().head().position.get();
         let covered = self.0.covered();
         let uncovered = end.saturating_sub(covered);
-        let is_awaited = waiting.load(Ordering::Relaxed) > 0;
+        // A caller can wait although its entry is covered, because it needs more or newer cosignatures.
+        let needs_cosignatures = waiting_callers.load(Ordering::Relaxed) > 0;
         let since_last = last.unwrap_or(*started).elapsed();
         let asks_silent = since_last >= SILENT_INTERVAL && !health.now().silent.is_empty();
-        if uncovered == 0 && !is_awaited && !asks_silent {
+        if uncovered == 0 && !needs_cosignatures && !asks_silent {
             return Ok(Next::Wait(Wait::new("new entries")));
         }
         // New entries wait for the next regular round, unless a caller needs one of them now, or
         // there are many.
-        let is_wanted = wanted.load(Ordering::Relaxed).min(end) > covered;
-        let every = if is_awaited { settings.every.min(RENEWAL_INTERVAL) } else { settings.every };
+        let needs_new_entry = wanted_position.load(Ordering::Relaxed).min(end) > covered;
+        let every =
+            if needs_cosignatures { settings.every.min(RENEWAL_INTERVAL) } else { settings.every };
         let delay = every.saturating_sub(since_last);
-        if !is_wanted && uncovered < settings.entries && !delay.is_zero() {
+        if !needs_new_entry && uncovered < settings.entries && !delay.is_zero() {
             return Ok(Next::Wait(Wait::new("the next round").until(after(bus.now(), delay))));
         }
         let policy = match self.0.policy() {
@@ -115,16 +123,16 @@ impl Publisher {
     /// Writes the newest checkpoint to disk, and only then shows it to outsiders. After a crash here the
     /// file contains an older checkpoint, and nobody outside has seen a newer one.
     async fn keep(&self) -> Result<Next, StepError> {
-        let Shared { board, kept, keeper, health, .. } = &*self.0;
+        let Shared { board, on_disk, keeper, health, .. } = &*self.0;
         let Some(newest) = board.newest() else { return Ok(Next::Done) };
         // More cosignatures of the same head needn't survive a restart.
-        let is_kept = kept.borrow().as_ref().is_some_and(|kept| kept.has_same_head(&newest));
-        if !is_kept && let Err(reason) = write(Arc::clone(keeper), Arc::clone(&newest)).await {
+        let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
+        if !is_saved && let Err(reason) = write(Arc::clone(keeper), Arc::clone(&newest)).await {
             let reason = format!("the checkpoint can't be written: {reason}");
             health.troubled(&reason);
             return Err(StepError::Unavailable(reason));
         }
-        kept.send_replace(Some(newest));
+        on_disk.send_replace(Some(newest));
         if let Some(earlier) = board.unsaved() {
             let last_time = earlier.last().map(|checkpoint| checkpoint.since);
             match write_earlier(Arc::clone(keeper), earlier).await {

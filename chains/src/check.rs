@@ -132,7 +132,7 @@ impl<'a> TransferContext<'a> {
         }
         let intent = &request.intent;
         let to = intent.destination.clone();
-        let amount = intent.arrives(attempt.fee)?;
+        let amount = intent.amount_after_fee(attempt.fee)?;
         let approved = Payment { asset: intent.asset, to: to.clone(), amount };
         let mut expected = vec![approved.clone()];
         if request.is_automatic() {

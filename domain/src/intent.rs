@@ -87,8 +87,8 @@ impl Intent {
         self.network == network && network.holds(self.asset)
     }
 
-    /// What reaches the destination if the network takes `fee`.
-    pub fn arrives(&self, fee: Amount) -> Result<Amount, Refusal> {
+    /// Returns the amount that reaches the destination: less `fee` if the amount includes it, and otherwise all.
+    pub fn amount_after_fee(&self, fee: Amount) -> Result<Amount, Refusal> {
         if !self.includes_fee {
             return Ok(self.amount);
         }

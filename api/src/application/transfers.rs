@@ -327,7 +327,7 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
 fn check_relayed(intent: &Intent) -> Result<(), Failure> {
     let least = strongroom_chains::least_payment(intent.network, intent.asset, &intent.destination)
         .map_err(|error| Failure::Address(format!("destination: {error}")))?;
-    let arrives = intent.arrives(intent.fee_cap)?;
+    let arrives = intent.amount_after_fee(intent.fee_cap)?;
     // An amount of zero passes here, because the command refuses it with a better reason.
     if arrives < least && !arrives.is_zero() {
         let reason = format!("nodes don't relay a payment of {arrives}: send at least {least}");

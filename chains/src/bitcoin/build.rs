@@ -50,7 +50,7 @@ pub fn build<K: Into<Lock>>(
         return Err(BuildError::Network { actual: intent.network(), expected });
     }
     let destination = Destination::parse(chain, intent.destination.as_str())?;
-    let amount = intent.arrives(plan.fee)?;
+    let amount = intent.amount_after_fee(plan.fee)?;
     let mut outputs = vec![output(amount, destination.script())?];
     if let Some(amount) = plan.change {
         outputs.push(output(amount, lock(&key_of, change)?.destination(chain)?.script())?);

@@ -53,7 +53,7 @@ fn transaction(context: &Context<'_>, coins: &[Coin], pays: Option<&Intent>) -> 
     let mut outputs = Vec::new();
     if let Some(intent) = pays {
         let to = bytes(intent.destination.as_str());
-        let arrives = lovelace(intent.arrives(Amount::new(FEE.into())).unwrap());
+        let arrives = lovelace(intent.amount_after_fee(Amount::new(FEE.into())).unwrap());
         let mut paid = Output { to, coins: arrives, tokens: Bundle::new() };
         if !intent.asset.is_native() {
             let unit = unit_of(context.tokens, intent.asset).unwrap();

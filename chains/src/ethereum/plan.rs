@@ -121,7 +121,7 @@ impl UnpricedPayment<'_> {
         if !intent.asset.is_native() {
             return Err(PlanError::impossible(format!("the policy has no token {}", intent.asset)));
         }
-        let amount = intent.arrives(Amount::new(quote.other_costs_reserve()))?;
+        let amount = intent.amount_after_fee(Amount::new(quote.other_costs_reserve()))?;
         let intent = Intent { amount, ..intent.clone() };
         build(chain, &intent, nonce, gas).map_err(PlanError::impossible)
     }

@@ -108,7 +108,7 @@ pub fn build(
 ) -> Result<UnsignedTx, BuildError> {
     let fee = check_fee(chain, intent, gas)?;
     let to = address::account(chain.network, intent.destination.as_str())?;
-    Ok(UnsignedTx::payment(chain, to, intent.arrives(fee)?, account_nonce, gas)?)
+    Ok(UnsignedTx::payment(chain, to, intent.amount_after_fee(fee)?, account_nonce, gas)?)
 }
 
 /// Returns the maximum fee for this gas, if it is within the intent's fee cap.

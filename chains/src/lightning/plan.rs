@@ -24,7 +24,7 @@ const START_WITHIN_S: u64 = 300;
 /// Plans an order that does what was approved.
 pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &Quote) -> Result<Planned, PlanError> {
     let to = intent.destination.clone();
-    let amount = intent.arrives(max_fee)?;
+    let amount = intent.amount_after_fee(max_fee)?;
     let mut start_before = quote.now.plus_seconds(START_WITHIN_S);
     let act = if let Some(request) = &intent.request {
         if quote.now >= request.expires_at {

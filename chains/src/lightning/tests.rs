@@ -33,7 +33,7 @@ pub(crate) fn unsigned(context: &Context<'_>, pays: &Intent) -> Bytes {
     // Less than the cap, so that the log could have more.
     let to = pays.destination.clone();
     let max_fee = Amount::new(pays.fee_cap.units() / 2);
-    let amount = pays.arrives(max_fee).unwrap();
+    let amount = pays.amount_after_fee(max_fee).unwrap();
     order(context, Act::Return { to, amount, max_fee }, 300)
 }
 

@@ -186,7 +186,7 @@ fn pay(
     offer: &Offer,
 ) -> Result<Planned, PlanError> {
     let offered = offer.add_to(draft)?;
-    let arrives = intent.arrives(offered.cost().map_err(PlanError::impossible)?)?;
+    let arrives = intent.amount_after_fee(offered.cost().map_err(PlanError::impossible)?)?;
     let amount = u64::try_from(arrives.units())
         .map_err(|_| PlanError::impossible("no account can hold more than 2^64 base units"))?;
     let to = address::parse(intent.network(), intent.destination.as_str());
@@ -207,7 +207,7 @@ fn check_remainder(payer: &Payer, request: &TransferRequest, fee: Amount) -> Res
     let native = request.intent.network().native_asset();
     let fee_path = if intent.asset == native { request.sender() } else { AddressPath::OWN };
     let balance = payer.funds.balance()?.at(fee_path).of(native).amount;
-    let spent = intent.leaves(intent.arrives(fee)?, fee)?;
+    let spent = intent.leaves(intent.amount_after_fee(fee)?, fee)?;
     // `check_balances` has refused what the balance doesn't cover, so 0 means that nothing is left.
     let remainder = spent.get(&native).and_then(|spent| balance.checked_sub(*spent));
     let remainder = remainder.unwrap_or_default().units();

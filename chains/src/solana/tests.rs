@@ -50,7 +50,7 @@ fn transaction(context: &Context<'_>, pays: Option<&Intent>) -> Transaction {
     };
     let cost = transaction.cost().unwrap();
     if let (Some(pays), Some(intent)) = (&mut transaction.pays, pays) {
-        pays.amount = intent.arrives(cost).unwrap().units().try_into().unwrap();
+        pays.amount = intent.amount_after_fee(cost).unwrap().units().try_into().unwrap();
     }
     transaction
 }

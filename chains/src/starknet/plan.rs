@@ -172,7 +172,7 @@ impl Offer<'_> {
         let pays = paid.map(|(intent, tokens)| {
             let asset = intent.asset;
             let to = intent.destination.clone();
-            let payment = Payment { asset, to, amount: intent.arrives(fee)? };
+            let payment = Payment { asset, to, amount: intent.amount_after_fee(fee)? };
             token::pays(&payment, tokens).map_err(PlanError::impossible)
         });
         let transaction = Transaction { pays: pays.transpose()?, ..draft };

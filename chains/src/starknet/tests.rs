@@ -28,7 +28,7 @@ pub(crate) fn unsigned(context: &Context<'_>, pays: Option<&Intent>, ledger_nonc
     let bounds = [at(0, 50), at(20_000, 40), at(100, 1)];
     let draft = Transaction { nonce: ledger_nonce + 1, bounds, pays: None };
     let pays = pays.map(|intent| {
-        let amount = intent.arrives(draft.cost().unwrap()).unwrap();
+        let amount = intent.amount_after_fee(draft.cost().unwrap()).unwrap();
         let payment = Payment { asset: intent.asset, to: intent.destination.clone(), amount };
         token::pays(&payment, context.tokens).unwrap()
     });

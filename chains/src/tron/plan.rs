@@ -149,7 +149,7 @@ fn pay(
         let reason = format!("a payment costs up to {fee} sun, and {cap} are left of the fee cap");
         return Err(PlanError::AboveFeeCap(reason));
     }
-    let paid = Transaction { amount: intent.arrives(fee)?, ..draft };
+    let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
     Ok(Planned { unsigned: paid.encode().map_err(PlanError::impossible)?.into(), fee })
 }
 

@@ -37,7 +37,7 @@ pub(crate) fn until(context: &Context<'_>, pays: &Intent, expires: Timestamp) ->
         amount: Amount::ZERO,
         token: contract.map(|contract| Call { contract, fee_limit: FEE_LIMIT }),
     };
-    let amount = pays.arrives(transaction.cost()).unwrap();
+    let amount = pays.amount_after_fee(transaction.cost()).unwrap();
     Transaction { amount, ..transaction }.encode().unwrap().into()
 }
 

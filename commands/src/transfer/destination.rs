@@ -137,6 +137,6 @@ pub(super) fn address_at(
 
 /// The amount that arrives if the transfer costs its whole fee cap.
 fn smallest_payment(intent: &Intent) -> Result<Payment, Refusal> {
-    let amount = intent.arrives(intent.fee_cap)?;
+    let amount = intent.amount_after_fee(intent.fee_cap)?;
     Ok(Payment { asset: intent.asset, to: intent.destination.clone(), amount })
 }

@@ -444,7 +444,7 @@ impl ChainLook<'_> {
         if self.attempts.request.intent.network().has_own_node() {
             fee = fee.min(payment.attempt.authorised.fee);
         }
-        let paid = self.attempts.request.intent.arrives(payment.attempt.authorised.fee);
+        let paid = self.attempts.request.intent.amount_after_fee(payment.attempt.authorised.fee);
         let confirmed = Confirmed {
             attempt: payment.number(),
             child: child.as_ref().map(Final::number),

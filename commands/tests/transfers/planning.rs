@@ -81,7 +81,7 @@ fn checked_fee(institution: &Institution, desk: &Desk, intent: &Intent, plan: &P
     let from = AddressPath::OWN;
     let wallet = Context { holding, key, tokens, from, transfer: None, intent: Some(intent) };
     let does = family.decode(&wallet, &planned.unsigned).unwrap();
-    let amount = intent.arrives(planned.fee).unwrap();
+    let amount = intent.amount_after_fee(planned.fee).unwrap();
     let wanted = Payment { asset: intent.asset, to: intent.destination.clone(), amount };
     assert_eq!((does.payments, does.cost), (vec![wanted], planned.fee));
     planned.fee

@@ -77,7 +77,7 @@ pub(super) fn record_request(
         return Err(Refusal::new(Rule::FeeCap, "the fee cap is 0, but every network takes a fee"));
     }
     // Something must arrive even if the network takes the highest fee.
-    intent.arrives(intent.fee_cap)?;
+    intent.amount_after_fee(intent.fee_cap)?;
     let judged = JudgedRequest { intent, refills, maker, client, at: now, priced: None };
     let decided = evaluate(state, &charter.policy, &judged, None)?;
     let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();

@@ -400,7 +400,7 @@ impl Attempts {
         let payment = self.payment(confirmed.attempt)?;
         check_transaction(payment, &confirmed.transaction)?;
         let paid = confirmed.paid;
-        let amount = self.request.intent.arrives(payment.authorised.fee)?;
+        let amount = self.request.intent.amount_after_fee(payment.authorised.fee)?;
         if paid != amount {
             let reason = format!("the transfer pays {amount}, not {paid}");
             return refuse(Rule::AmountInvalid, reason);
@@ -486,7 +486,7 @@ pub(super) fn raise(
             format!("the fee cap is already {}: name a higher one", request.intent.fee_cap);
         return refuse(Rule::FeeCap, reason);
     }
-    request.intent.arrives(raised.fee_cap)?;
+    request.intent.amount_after_fee(raised.fee_cap)?;
     Ok(vec![raised.into()])
 }
 

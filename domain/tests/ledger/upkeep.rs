@@ -107,7 +107,7 @@ fn gas(transfer: TransferId, amount: u128, fee_cap: u128) -> MoveRequested {
 fn carry_out(book: &mut Book, n: u8, requested: MoveRequested) {
     let transfer = requested.intent.transfer;
     let from = requested.internal.from;
-    let paid = requested.intent.arrives(Amount::new(500)).unwrap();
+    let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
     book.put(Command::RequestMove(requested)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };

@@ -286,7 +286,7 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
         let text = format!("{action} this payment. Only the fee is paid:\n{text}");
         return (text, format!("fee {}", tokens.brief(fee, native)));
     }
-    let spent = intent.arrives(fee).and_then(|paid| intent.leaves(paid, fee)).ok();
+    let spent = intent.amount_after_fee(fee).and_then(|paid| intent.leaves(paid, fee)).ok();
     let spent = spent.and_then(|sums| sums.get(&intent.asset).copied());
     (text, tokens.brief(spent.unwrap_or(intent.amount), intent.asset))
 }

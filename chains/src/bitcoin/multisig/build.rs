@@ -53,7 +53,7 @@ pub fn build(
     }
     let destination =
         Destination::parse(chain, intent.destination.as_str()).map_err(BuildError::Destination)?;
-    let amount = intent.arrives(plan.fee).map_err(BuildError::from)?;
+    let amount = intent.amount_after_fee(plan.fee).map_err(BuildError::from)?;
     let mut outputs = vec![output(amount, destination.script())?];
     if let Some(amount) = plan.change {
         let scripts = descriptor.scripts(change);

@@ -105,7 +105,7 @@ fn a_payment_that_includes_its_fee_pays_for_its_own_replacement() {
         let after = wallet.read(&later);
         assert!(after.cost > before.cost);
         for decoded in [&before, &after] {
-            let arrives = intent.arrives(decoded.cost).unwrap();
+            let arrives = intent.amount_after_fee(decoded.cost).unwrap();
             assert_eq!(decoded.payments, [Payment { amount: arrives, ..super::wanted(&intent) }]);
         }
         let change = |decoded: &Decoded| decoded.change.values().copied().collect::<Vec<_>>();

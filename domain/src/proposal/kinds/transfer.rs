@@ -144,7 +144,7 @@ pub(super) fn least_arrival(state: &State, intent: &Intent) -> String {
     if !intent.includes_fee {
         return String::new();
     }
-    let least = intent.arrives(intent.fee_cap).unwrap_or_default();
+    let least = intent.amount_after_fee(intent.fee_cap).unwrap_or_default();
     let least = quantity(state, least, intent.asset);
     format!("Arrives:      {least} or more, because the fee comes out of the amount\n")
 }

@@ -57,7 +57,7 @@ pub(super) fn confirmation(forge: &Forge, transfer: TransferId, hash: String) ->
     let attempts = forge.state.transfers[&transfer].attempts().unwrap();
     let attempt = attempts.current.attempt;
     let fee = attempts.current.fee;
-    let paid = attempts.request.intent.arrives(fee).unwrap();
+    let paid = attempts.request.intent.amount_after_fee(fee).unwrap();
     let signed = attempts.signed.as_ref().unwrap();
     let wallet = Context::of(&forge.state, attempts.request.intent.wallet).unwrap();
     let change = family(wallet.holding.network).unwrap().change(&wallet, &signed.raw).unwrap();

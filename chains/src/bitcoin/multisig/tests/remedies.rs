@@ -95,7 +95,7 @@ fn everything_can_be_paid_less_the_fee_and_shows_its_coins() {
         for unsigned in [&first, &replacement] {
             let decoded = wallet.read(unsigned);
             let to = intent.destination.clone();
-            let amount = intent.arrives(decoded.cost).unwrap();
+            let amount = intent.amount_after_fee(decoded.cost).unwrap();
             assert_eq!(decoded.payments, [Payment { asset: intent.asset, to, amount }]);
             check_signing(&wallet, unsigned);
         }

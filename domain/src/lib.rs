@@ -106,7 +106,7 @@ pub use decision::{
     ClearanceStatus, MoveLimits, can_answer, can_credit, cancellation_cap, ceiling_of,
     check_frozen, check_label, check_trusted, checks_of, clearance_status, credited_account,
     decide, is_being_refilled, is_excess_moving, is_proposal_void, judge, newest_answer, next_path,
-    node_room, objection, place, planned_change, restoring_change,
+    node_room, objection, planned_change, proposal_context, restoring_change,
 };
 pub use event::{DecodeError, Event};
 pub use id::{

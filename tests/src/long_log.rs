@@ -25,8 +25,9 @@ use strongroom_domain::{
     decide,
     deposit::{BlockRef, DepositSeen, Origin},
     key::{ActiveKey, CeremonyPlan, Confirmed, Protocol, Proven},
-    next_path, place,
+    next_path,
     policy::{Destination, Policy},
+    proposal_context,
     statement::{self, Answer},
     transfer::{self, AttemptAuthorised, AttemptSigned, Transfer},
     wallet::{AddressDerived, Holding, Tier},
@@ -290,9 +291,9 @@ impl House {
     pub fn approve(&self, state: &State, proposal: ProposalId, who: usize) -> Command {
         let (approver, key) = &self.approvers[who];
         let answers = state.proposals[&proposal].answers().unwrap();
-        let place = place(state, proposal).unwrap();
+        let context = proposal_context(state, proposal).unwrap();
         let answer = Answer::Approve;
-        let text = statement::approval(state, &place, answers, answer, *approver);
+        let text = statement::approval(state, &context, answers, answer, *approver);
         let approver = *approver;
         let evidence = evidence(key, &text);
         Command::AnswerProposal { proposal, answer, approver, key: public(key), evidence }

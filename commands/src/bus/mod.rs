@@ -30,7 +30,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    PersonId, ProposalId, Refusal, Rule, State, Timestamp, place,
+    PersonId, ProposalId, Refusal, Rule, State, Timestamp, proposal_context,
     statement::{self, Answer},
 };
 use strongroom_store::{Append, AppendLog, Position, ReadError};
@@ -135,14 +135,14 @@ impl Bus {
     ) -> Result<String, Refusal> {
         let durable = self.0.log.head().position;
         self.read(|state| {
-            let place = place(state, proposal)?;
+            let context = proposal_context(state, proposal)?;
             let answers = state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
             // The statement names the entry that opened the proposal by its hash. Until that entry is durable, a crash
             // can put another one in its place, and then nobody could use the signature.
-            let answers = answers.filter(|_| place.opened_at.position <= durable);
+            let answers = answers.filter(|_| context.opened_at.position <= durable);
             let not_open = || Refusal::new(Rule::ProposalNotOpen, "the proposal is not open");
             let answers = answers.ok_or_else(not_open)?;
-            Ok(statement::approval(state, &place, answers, answer, approver))
+            Ok(statement::approval(state, &context, answers, answer, approver))
         })
     }
 

@@ -377,7 +377,7 @@ impl Transfers {
         self.bus.read(|state| {
             let proposal = attempts.request.proposal.and_then(|id| state.proposals.get(&id));
             let answers = proposal.and_then(|proposal| proposal.answers());
-            answers.is_none_or(|answers| now >= answers.opened.ends_at())
+            answers.is_none_or(|answers| now >= answers.opened.approval_ends_at())
         })
     }
 }

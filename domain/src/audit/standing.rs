@@ -180,8 +180,8 @@ fn find_approval(
     let Some(Proposal::QuorumReached(answers)) = proposal else {
         return refuse(Rule::SignerQuorum, "no quorum has approved it");
     };
-    if valid_at >= answers.opened.ends_at() {
-        let reason = format!("its approval expired at {}", answers.opened.ends_at());
+    if valid_at >= answers.opened.approval_ends_at() {
+        let reason = format!("its approval expired at {}", answers.opened.approval_ends_at());
         return refuse(Rule::SignerExpired, reason);
     }
     check_quorums(state, answers, &answers.opened.quorums)?;

@@ -41,7 +41,7 @@ pub use moves::MoveLimits;
 pub(crate) use moves::{check_allowed, check_receiver};
 pub use own_node::node_room;
 pub(crate) use payment::{check_attempt, check_released, find_request};
-pub use proposal::{can_answer, is_void as is_proposal_void, place};
+pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
 pub use signers::check_trusted;

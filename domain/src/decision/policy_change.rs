@@ -3,7 +3,7 @@
 
 use super::{
     Events,
-    proposal::{find, is_void, open_answers},
+    proposal::{answers_unless_closed, find, is_void},
 };
 use crate::{
     Aggregate as _, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
@@ -14,7 +14,7 @@ use crate::{
 
 fn policy_of(state: &State, id: ProposalId) -> Result<(&Proposal, &Answers, &Policy), Refusal> {
     let proposal = find(state, id)?;
-    let answers = open_answers(proposal)?;
+    let answers = answers_unless_closed(proposal)?;
     let Subject::PolicyChange(policy) = &answers.opened.subject else {
         return Err(Refusal::new(Rule::ProposalKind, "the proposal isn't about a policy"));
     };

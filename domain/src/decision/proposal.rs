@@ -113,7 +113,7 @@ pub(super) fn answer(
     now: Timestamp,
 ) -> Result<Events, Refusal> {
     let proposal = find(state, id)?;
-    let answers = open_answers(proposal)?;
+    let answers = answers_unless_closed(proposal)?;
     // This is checked before the signature, so that makers get this reason whatever they signed with.
     if signed.approver == answers.opened.maker {
         let reason = "whoever made the proposal can't answer it";
@@ -122,7 +122,7 @@ pub(super) fn answer(
     let charter = state.charter.in_force()?;
     check_program(charter, &answers.opened.subject, signed.approver)?;
     check_current(charter, &answers.opened)?;
-    let context = place(state, id)?;
+    let context = proposal_context(state, id)?;
     let verified = statement::verify_answer(state, &context, answers, signed)?;
     let approvers = approvers(state, answers)?;
     let events = proposal.decide(proposal::Command::Answer { answer: verified, approvers, now })?;
@@ -228,8 +228,8 @@ fn check_current(charter: &CharterInForce, opened: &Opened) -> Result<(), Refusa
     Ok(())
 }
 
-/// Returns what the answers to a proposal are bound to: the log, and the place where it was opened.
-pub fn place(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> {
+/// Returns what the answers to a proposal are bound to: the log, and the entry that opened the proposal.
+pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> {
     let opened_at = state
         .opened_at
         .get(&id)
@@ -238,7 +238,8 @@ pub fn place(state: &State, id: ProposalId) -> Result<ProposalContext, Refusal> 
     Ok(ProposalContext { log: state.charter.in_force()?.log, proposal: id, opened_at })
 }
 
-pub(super) fn open_answers(proposal: &Proposal) -> Result<&Answers, Refusal> {
+/// Returns the answers to a proposal that is open or approved, and refuses any other.
+pub(super) fn answers_unless_closed(proposal: &Proposal) -> Result<&Answers, Refusal> {
     proposal.answers().ok_or_else(|| {
         Refusal::new(Rule::ProposalNotOpen, format!("the proposal is {}", proposal.name()))
     })
@@ -246,7 +247,7 @@ pub(super) fn open_answers(proposal: &Proposal) -> Result<&Answers, Refusal> {
 
 pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Result<Events, Refusal> {
     let proposal = find(state, id)?;
-    let answers = open_answers(proposal)?;
+    let answers = answers_unless_closed(proposal)?;
     let events = proposal.decide(proposal::Command::Cancel { person })?;
     let mut decision = Events::default().with(Stream::Proposal(id), events);
     let question = answers.opened.subject.question();
@@ -260,7 +261,7 @@ pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Result<
 
 pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> Result<Events, Refusal> {
     let proposal = find(state, id)?;
-    let answers = open_answers(proposal)?;
+    let answers = answers_unless_closed(proposal)?;
     let is_void = is_void(state, proposal);
     let events = proposal.decide(proposal::Command::Expire { is_void, now })?;
     let mut decision = Events::default().with(Stream::Proposal(id), events);

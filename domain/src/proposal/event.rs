@@ -51,7 +51,7 @@ pub struct Opened {
 impl Opened {
     /// Returns until when the subject can happen if it is approved. One that must wait after its approval can happen
     /// that much later.
-    pub fn ends_at(&self) -> Timestamp {
+    pub fn approval_ends_at(&self) -> Timestamp {
         self.expires_at.plus_seconds(self.delay_s)
     }
 }

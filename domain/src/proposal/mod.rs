@@ -39,6 +39,7 @@ pub enum Closed {
     Expired,
     Cancelled,
     Fulfilled,
+    /// Its approvals are void, because what they allowed has failed, or too few people can still approve it.
     Burnt,
     Vetoed,
 }
@@ -286,11 +287,12 @@ impl Aggregate for Proposal {
                 let reason = format!("it is open until {}", answers.opened.expires_at);
                 Err(Refusal::new(Rule::ProposalExpiry, reason))
             }
-            // Approved proposals expire too. Signers refuse them from then on.
+            // Approved proposals expire too, later than `expires_at` by their delay. Signers refuse them from then on.
             (Self::QuorumReached(answers), Command::Expire { now, .. })
-                if now < answers.opened.ends_at() =>
+                if now < answers.opened.approval_ends_at() =>
             {
-                let reason = format!("its approval counts until {}", answers.opened.ends_at());
+                let reason =
+                    format!("its approval counts until {}", answers.opened.approval_ends_at());
                 Err(Refusal::new(Rule::ProposalExpiry, reason))
             }
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {

@@ -13,9 +13,9 @@ use strongroom_domain::{
     decide,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol, Proven},
-    place,
     policy::{Approvals, Demand, Destination, FeeCap, Policy},
     proposal::{Opened, Subject},
+    proposal_context,
     statement::{self, Answer},
     wallet::{ChainAccount, Funds, Holding, Reservation, Tier, WalletEvent},
 };
@@ -310,9 +310,9 @@ impl Book {
     /// Returns any text if the proposal isn't open.
     pub(crate) fn statement(&self, proposal: ProposalId, who: PersonId, answer: Answer) -> String {
         let answers = self.state.proposals.get(&proposal).and_then(|proposal| proposal.answers());
-        match (place(&self.state, proposal), answers) {
-            (Ok(place), Some(answers)) => {
-                statement::approval(&self.state, &place, answers, answer, who)
+        match (proposal_context(&self.state, proposal), answers) {
+            (Ok(context), Some(answers)) => {
+                statement::approval(&self.state, &context, answers, answer, who)
             }
             _ => "there is nothing to answer".to_owned(),
         }

@@ -19,7 +19,7 @@ use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId, Digest,
     FreezeId, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, State, Timestamp,
-    Tokens, TransferId, WalletId, place,
+    Tokens, TransferId, WalletId, proposal_context,
 };
 use uuid::Uuid;
 
@@ -165,9 +165,9 @@ pub(crate) fn answer(
     answer: Answer,
 ) -> Option<Command> {
     let key = approval_key(number);
-    let place = place(state, proposal(signed_for)).ok()?;
+    let context = proposal_context(state, proposal(signed_for)).ok()?;
     let answers = state.proposals.get(&proposal(signed_for))?.answers()?;
-    let text = statement::approval(state, &place, answers, answer, approver(number));
+    let text = statement::approval(state, &context, answers, answer, approver(number));
     Some(Command::AnswerProposal {
         proposal: proposal(recorded_for),
         answer,
@@ -386,9 +386,9 @@ pub(crate) fn prelude(locked: bool) -> Vec<Next> {
 }
 
 fn agree(state: &State, number: u8) -> Command {
-    let place = place(state, CEREMONY).unwrap();
+    let context = proposal_context(state, CEREMONY).unwrap();
     let answers = state.proposals[&CEREMONY].answers().unwrap();
-    let text = statement::approval(state, &place, answers, Answer::Approve, approver(number));
+    let text = statement::approval(state, &context, answers, Answer::Approve, approver(number));
     Command::AnswerProposal {
         proposal: CEREMONY,
         answer: Answer::Approve,

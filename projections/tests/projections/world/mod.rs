@@ -21,7 +21,7 @@ use strongroom_domain::{
     SignerId, Spends, State, Stream, Timestamp, TransferId, WalletId, decide,
     deposit::{BlockRef, DepositSeen, Origin},
     key::{CeremonyPlan, Confirmed, Protocol, Proven, RoundPublished},
-    place,
+    proposal_context,
     statement::{self, Answer},
     transfer::{self, Abstention, AttemptAuthorised, AttemptRefused},
     wallet::{self, AddressDerived, Coin, Funds, OutPoint},
@@ -267,9 +267,9 @@ impl World {
         answer: Answer,
     ) -> Result<(), Refusal> {
         let approver = APPROVERS[approver % 3];
-        let place = place(&self.state, proposal)?;
+        let context = proposal_context(&self.state, proposal)?;
         let answers = self.state.proposals[&proposal].answers().unwrap();
-        let text = statement::approval(&self.state, &place, answers, answer, approver);
+        let text = statement::approval(&self.state, &context, answers, answer, approver);
         let key = key_of(approver.0);
         let (key, evidence) = (public(&key), evidence(&key, &text));
         self.act(Command::AnswerProposal { proposal, answer, approver, key, evidence }).await

@@ -13,8 +13,8 @@ use strongroom_domain::{
     },
     decide,
     key::{CeremonyPlan, Cosigner, Protocol},
-    place,
     policy::Policy,
+    proposal_context,
     protocol::{LogEntry, Order},
     statement::{self, Answer},
 };
@@ -269,7 +269,7 @@ impl Log {
     pub(crate) fn approve(&mut self, proposal: ProposalId) {
         for approver in &APPROVERS[..2] {
             let answers = self.state.proposals[&proposal].answers().unwrap();
-            let context = place(&self.state, proposal).unwrap();
+            let context = proposal_context(&self.state, proposal).unwrap();
             let text =
                 statement::approval(&self.state, &context, answers, Answer::Approve, *approver);
             let key = key_of(*approver);

@@ -14,7 +14,7 @@ use strongroom_domain::statement::{self, Answer};
 use strongroom_domain::transfer::{MoveRequested, TransferEvent};
 use strongroom_domain::{
     Address, Command, Digest, Event, Head, Network, PersonId, ProposalId, Recorded, State, Stream,
-    Timestamp, decide, place,
+    Timestamp, decide, proposal_context,
 };
 use strongroom_ledger::{EntryRef, Note, Payload, Position, leaf_hash};
 use uuid::Uuid;
@@ -259,7 +259,7 @@ impl Forge {
     /// The statement that this person would sign.
     pub(super) fn statement(&self, id: ProposalId, answer: Answer, person: PersonId) -> String {
         let answers = self.state.proposals[&id].answers().unwrap();
-        let stands = place(&self.state, id).unwrap();
+        let stands = proposal_context(&self.state, id).unwrap();
         statement::approval(&self.state, &stands, answers, answer, person)
     }
 

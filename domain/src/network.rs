@@ -56,8 +56,8 @@ pub enum FundsModel {
     Outputs,
     /// As the balance of an account, whose transactions are numbered.
     Nonces,
-    /// As the balance of an account, whose transactions have no numbers. Those of one transfer exclude
-    /// each other by an account that each of them creates.
+    /// As the balance of an account, whose transactions have no numbers. On Solana, each attempt of a transfer
+    /// creates the same receipt account. It can be created only once, so only one attempt can take effect.
     Plain,
     /// Like `Plain`, but nothing except its expiry excludes a transaction. So a transfer has only one valid
     /// transaction at a time.

@@ -181,10 +181,12 @@ impl Aggregate for Charter {
                 Ok(vec![tightened.into()])
             }
             (Some(charter), Command::ChangePeople(changed)) => {
+                // Computing the next charter checks the change. The result is dropped, because `evolve` applies it.
                 charter.after(&changed.change)?;
                 Ok(vec![changed.into()])
             }
             (Some(charter), Command::ChangeSigners(changed)) => {
+                // This too only checks the change.
                 charter.after_signers(&changed.change)?;
                 Ok(vec![changed.into()])
             }

@@ -153,6 +153,7 @@ fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
             algorithm: strongroom_domain::charter::WitnessAlgorithm::Ed25519,
             key: public(&witness_key_of(n)),
         };
+        // With the 4 signers, these 59 are one more than the 62 that fit. Seeds from 10 on give keys that nobody has.
         c.witnessing.outside = (10..69).map(outside).collect();
     });
     refused(crowd, Rule::CharterInvalid);

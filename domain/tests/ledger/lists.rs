@@ -280,7 +280,8 @@ fn nobody_else_is_asked_about_deposits_from_a_listed_address() {
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
 }
 
-/// Those who answer for the compliance server can't do it: this needs a licence or an order.
+/// Two approvals, which clear other deposits, are too few. Crediting this one needs a licence or an authority's order,
+/// so the larger quorum that lifts freezes decides.
 #[test]
 fn a_deposit_from_a_listed_address_needs_those_who_lift_freezes() {
     let mut book = book_with_sanctions_list();

@@ -18,7 +18,7 @@ use strongroom_compliance::{
 };
 use strongroom_domain::{ClientId, Digest, Timestamp, policy::Label, subjects::Purpose};
 use strongroom_sanctions_lists::{Entry, File, Names};
-use strongroom_secrets::{Passphrase, Secret};
+use strongroom_secrets::{Secret, WrappingPassphrase};
 use strongroom_store::LogLocation;
 use uuid::Uuid;
 
@@ -88,7 +88,7 @@ fn main() {
     let count = PEOPLE / parts;
     let now: Timestamp = SystemTime::now().into();
     let tables = open_tables(&LogLocation::Sqlite(folder.path().join("private.db"))).unwrap();
-    let wrapping = Arc::new(Passphrase::new(Secret::new(b"a passphrase".to_vec())));
+    let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
     let store = Store::open(tables, wrapping, Vec::new(), now);
     timed(&format!("{count} people are stored"), || fill(&store, count, now));
     timed(&format!("all are compared with {NEW} new names"), || compare(&store));

@@ -111,13 +111,13 @@ pub(crate) mod tests {
     use super::*;
     use crate::private::open_tables;
     use std::{path::Path, sync::Arc};
-    use strongroom_secrets::{Passphrase, Secret};
+    use strongroom_secrets::{Secret, WrappingPassphrase};
     use strongroom_store::LogLocation;
 
     /// An empty store, and a time.
     pub(crate) fn store(folder: &Path) -> (Store, Ids, Timestamp) {
         let tables = open_tables(&LogLocation::Sqlite(folder.join("private.db"))).unwrap();
-        let wrapping = Arc::new(Passphrase::new(Secret::new(b"a passphrase".to_vec())));
+        let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
         let now: Timestamp = "2026-12-20T12:00:00.000000Z".parse().unwrap();
         let store = Store::open(tables, wrapping, Vec::new(), now);
         (store, Ids::open(folder).unwrap(), now)

@@ -10,12 +10,12 @@
 //! use std::{sync::Arc, time::SystemTime};
 //! use strongroom_compliance::private::{Kind, Person, Record, Store, open_tables};
 //! use strongroom_domain::{ClientId, Timestamp, subjects::Purpose};
-//! use strongroom_secrets::{Passphrase, Secret};
+//! use strongroom_secrets::{WrappingPassphrase, Secret};
 //! use strongroom_store::LogLocation;
 //!
 //! # let folder = tempfile::tempdir()?;
 //! let tables = open_tables(&LogLocation::Sqlite(folder.path().join("private.db")))?;
-//! let key = Passphrase::new(Secret::new(b"correct horse battery staple".to_vec()));
+//! let key = WrappingPassphrase::new(Secret::new(b"correct horse battery staple".to_vec()));
 //! let now = Timestamp::from(SystemTime::now());
 //! let store = Store::open(tables, Arc::new(key), Vec::new(), now);
 //!

@@ -2,7 +2,9 @@
 
 use std::{path::Path, sync::Arc, time::Duration};
 
-use strongroom_secrets::{DisposableKeys, KeySource, Passphrase, SecretFileError, read_secret};
+use strongroom_secrets::{
+    DisposableKeys, KeySource, SecretFileError, WrappingPassphrase, read_secret,
+};
 use strongroom_vault_client::{Vault, VaultError, VaultSettings};
 use thiserror::Error;
 
@@ -63,7 +65,7 @@ impl KeyStores {
     /// With a passphrase nothing can be destroyed. The name in `sealing` begins their names.
     pub fn disposable(&self, sealing: &Sealing) -> Result<Arc<dyn DisposableKeys>, KeyStoresError> {
         Ok(match sealing {
-            Sealing::Passphrase(file) => Arc::new(Passphrase::new(read_secret(file)?)),
+            Sealing::Passphrase(file) => Arc::new(WrappingPassphrase::new(read_secret(file)?)),
             Sealing::Token(label) => {
                 let token = self.token.clone().ok_or(KeyStoresError::Nowhere("a token"))?;
                 Arc::new(TokenKeys { token, prefix: label.clone() })

@@ -119,7 +119,7 @@ impl KeySource {
     pub(crate) fn key(&self, salt: &Salt) -> Result<Kek, SealError> {
         match self {
             Self::Passphrase(passphrase) => {
-                Ok(Kek::Passphrase(Arc::new(PassphraseKey::derive(passphrase, salt)?)))
+                Ok(Kek::Derived(Arc::new(PassphraseKey::derive(passphrase, salt)?)))
             }
             Self::External(key) => Ok(Kek::External(Arc::clone(key))),
         }
@@ -137,14 +137,14 @@ impl KeySource {
 /// A key-encryption key, ready for use.
 #[derive(Clone)]
 pub(crate) enum Kek {
-    Passphrase(Arc<PassphraseKey>),
+    Derived(Arc<PassphraseKey>),
     External(Arc<dyn KeyEncryption>),
 }
 
 impl Kek {
     pub(crate) fn key(&self) -> &dyn KeyEncryption {
         match self {
-            Self::Passphrase(key) => key.as_ref(),
+            Self::Derived(key) => key.as_ref(),
             Self::External(key) => key.as_ref(),
         }
     }
@@ -204,15 +204,16 @@ struct DerivedKey {
     key: Arc<PassphraseKey>,
 }
 
-/// A passphrase instead of keys in a token or Vault. People know it, so nobody can destroy it.
+/// A passphrase that stands in for the [`DisposableKeys`] of a token or Vault. People know it, so nobody can
+/// destroy it.
 #[derive(Clone)]
-pub struct Passphrase {
+pub struct WrappingPassphrase {
     passphrase: Arc<Secret>,
     /// The key that was used last, because every derivation is slow (Argon2id, 64 MiB).
     last_key: Arc<Mutex<Option<DerivedKey>>>,
 }
 
-impl Passphrase {
+impl WrappingPassphrase {
     pub fn new(passphrase: Secret) -> Self {
         Self { passphrase: Arc::new(passphrase), last_key: Arc::default() }
     }
@@ -228,7 +229,7 @@ impl Passphrase {
     }
 }
 
-impl KeyEncryption for Passphrase {
+impl KeyEncryption for WrappingPassphrase {
     fn kind(&self) -> KekKind {
         KekKind::Passphrase
     }
@@ -273,7 +274,7 @@ impl KeyEncryption for Passphrase {
     }
 }
 
-impl DisposableKeys for Passphrase {
+impl DisposableKeys for WrappingPassphrase {
     fn key(&self, _name: &str) -> Arc<dyn KeyEncryption> {
         Arc::new(self.clone())
     }

@@ -50,7 +50,9 @@ mod terminal;
 pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
 pub use durable_file::{DurableFileError, Existing, sync_directory, write_durably};
-pub use kek::{DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, Passphrase, WrapError};
+pub use kek::{
+    DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, WrapError, WrappingPassphrase,
+};
 pub use memory::{Hardening, Memory, harden, hardening};
 pub use refused_pin::RefusedPin;
 pub use reseal::{Reseal, ResealError, Resealed};

@@ -11,9 +11,9 @@ use std::{
 use tempfile::tempdir;
 
 use crate::{
-    DataKey, DurableFileError, Existing, KekKind, KeyEncryption, KeySource, Passphrase, Reseal,
-    ResealError, Resealed, SealError, Sealer, Secret, SecretFileError, SecretText, SnapshotError,
-    WrapError, read_binary_secret, read_new_passphrase, read_secret, read_secret_text,
+    DataKey, DurableFileError, Existing, KekKind, KeyEncryption, KeySource, Reseal, ResealError,
+    Resealed, SealError, Sealer, Secret, SecretFileError, SecretText, SnapshotError, WrapError,
+    WrappingPassphrase, read_binary_secret, read_new_passphrase, read_secret, read_secret_text,
     write_durably,
 };
 
@@ -39,7 +39,7 @@ fn secrets_are_equal_only_if_every_byte_is() {
 fn a_passphrase_opens_keys_with_any_salt_but_uses_only_its_own() {
     let purpose = b"purpose";
     let key = secret("a data key");
-    let passphrases = ["abc", "abc"].map(|text| Passphrase::new(secret(text)));
+    let passphrases = ["abc", "abc"].map(|text| WrappingPassphrase::new(secret(text)));
     let wrapped = passphrases.each_ref().map(|passphrase| passphrase.wrap(purpose, &key).unwrap());
     assert_ne!(wrapped[0][..16], wrapped[1][..16], "each draws a salt");
     for passphrase in &passphrases {

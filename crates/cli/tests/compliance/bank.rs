@@ -51,7 +51,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::Transfer,
 };
-use strongroom_secrets::{Existing, Passphrase, Secret, write_durably};
+use strongroom_secrets::{Existing, Secret, WrappingPassphrase, write_durably};
 use strongroom_store::LogLocation;
 use tempfile::TempDir;
 use tokio::{
@@ -242,7 +242,7 @@ impl Bank {
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
-        let wrapping = Arc::new(Passphrase::new(Secret::new(PASSPHRASE.to_vec())));
+        let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
         let store = Arc::new(Store::open(tables, wrapping, Vec::new(), now()));
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =

@@ -140,7 +140,7 @@ impl Application {
     }
 
     /// Returns the reason why the reports lack the newest entries of the log, or `None` if they have all of them.
-    pub async fn missing_entries(&self) -> Result<Option<String>, Failure> {
+    pub async fn why_reports_lag(&self) -> Result<Option<String>, Failure> {
         let head: Result<Head, Failure> = self.read(|view| view.head()).await;
         match head {
             Ok(_) => Ok(None),

@@ -19,7 +19,7 @@ impl Peer {
     /// Returns the nearest address that isn't a trusted proxy's. A proxy that names none is the caller itself.
     ///
     /// Fails if a proxy names one that can't be read. Otherwise all its callers would count as one: a stranger could
-    /// use up what all may ask, and tokens for certain networks would work for nobody or for everybody.
+    /// exhaust their common rate limit, and tokens for certain networks would work for nobody or for everybody.
     pub fn of(socket: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> Result<Self, Failure> {
         let mut nearest = canonical_address(socket.ip());
         let values = headers.get_all(FORWARDED_FOR).iter().rev();

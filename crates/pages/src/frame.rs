@@ -59,7 +59,7 @@ impl FromRequestParts<Shared> for PageContext {
         let caller = Caller::from_request_parts(parts, shared).await?;
         let application = shared.application.clone();
         let authorisation = application.authorisation();
-        let behind = application.missing_entries().await?;
+        let behind = application.why_reports_lag().await?;
         let may_read = authorisation.permits(&caller, "read-proposals");
         let to_answer = if may_read { application.to_answer(&caller) } else { Vec::new() };
         let proposals = if may_read && behind.is_none() {

@@ -19,7 +19,8 @@ const COSIGNERS: RangeInclusive<usize> = 3..=10;
 pub enum Shape {
     /// `wsh(sortedmulti(m,…))`: ECDSA signatures and a witness script.
     P2wsh,
-    /// `tr(H,multi_a(m,…))`: BIP 340 signatures and a tapscript. Nobody can spend by key path.
+    /// `tr(NUMS,multi_a(m,…))`: BIP 340 signatures and a tapscript. `NUMS` ("nothing up my sleeve") is the point that
+    /// BIP 341 calls H. Nobody has its private key, so nobody can spend by key path.
     P2tr,
 }
 
@@ -203,7 +204,7 @@ impl FromStr for Descriptor {
         } else if let Some(inner) = text.strip_prefix("tr(") {
             let inner = inner.strip_prefix(NUMS);
             let inner = inner.ok_or_else(|| {
-                refuse("its internal key is not H, so somebody may be able to spend by key path")
+                refuse("its internal key is not BIP 341's NUMS point H, so somebody may be able to spend by key path")
             })?;
             let inner = inner.strip_prefix(",multi_a(");
             (Shape::P2tr, inner.ok_or_else(|| refuse("its script is not multi_a"))?)

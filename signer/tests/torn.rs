@@ -41,7 +41,7 @@ fn recorded(name: &str) -> Vec<u8> {
 }
 
 impl Life {
-    fn whole() -> Self {
+    fn load() -> Self {
         let copy = recorded("log.jsonl");
         let journal = recorded("journal");
         let mut ends = Vec::new();
@@ -113,7 +113,7 @@ impl Life {
 /// Uses the same code as a start, because a crash may have left any entry as the last one.
 #[test]
 fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
-    let life = Life::whole();
+    let life = Life::load();
     // Each start replays the whole log. The next test starts after every entry, from a snapshot.
     for (end, head) in life.ends.iter().step_by(repetitions::part_or_all(9, 1)) {
         let opened = life.follow(&life.copy[..*end], *head).unwrap();
@@ -123,7 +123,7 @@ fn a_signer_starts_with_a_log_copy_that_ends_after_any_entry() {
 
 #[test]
 fn continuing_from_snapshots_equals_applying_every_entry() {
-    let life = Life::whole();
+    let life = Life::load();
     let written =
         |follower: &Follower| serde_json::to_string(follower.replayed().unwrap()).unwrap();
     let mut snapshot: Option<String> = None;
@@ -135,15 +135,15 @@ fn continuing_from_snapshots_equals_applying_every_entry() {
         snapshot = Some(written(&follower));
     }
     let (_, _, last) = life.last();
-    let whole = life.follow_from(None, &life.copy, last).unwrap();
-    assert_eq!(snapshot, Some(written(&whole)));
+    let fully_replayed = life.follow_from(None, &life.copy, last).unwrap();
+    assert_eq!(snapshot, Some(written(&fully_replayed)));
 }
 
 #[test]
 fn an_incomplete_last_record_of_the_log_copy_is_removed() {
     // Opening replays all entries each time, for a thousand cuts. The result depends only on the
     // last record, so a short log is enough.
-    let life = Life::whole().first(30);
+    let life = Life::load().first(30);
     let (before, end, head) = life.last();
     for cut in before..end {
         assert_eq!(life.follow(&life.copy[..cut], head).unwrap(), head, "cut at byte {cut}");
@@ -151,9 +151,9 @@ fn an_incomplete_last_record_of_the_log_copy_is_removed() {
         assert!(left == life.copy[..before], "cut at byte {cut}");
     }
     // If acknowledged entries are missing, the signer does not start and leaves the file unchanged.
-    let whole = life.ends.last().unwrap().1;
+    let last_head = life.ends.last().unwrap().1;
     for cut in (before..end).step_by(37) {
-        let refused = life.follow(&life.copy[..cut], whole);
+        let refused = life.follow(&life.copy[..cut], last_head);
         assert!(matches!(
             refused,
             Err(FollowError::Copy(
@@ -175,7 +175,7 @@ fn records(life: &Life, bytes: &[u8]) -> Result<(usize, usize), JournalError> {
 
 #[test]
 fn a_truncated_journal_keeps_its_complete_writes() {
-    let life = Life::whole();
+    let life = Life::load();
     let lines: Vec<&[u8]> = life.journal.split_inclusive(|byte| *byte == b'\n').collect();
     // The number of lines that follow this one in the same write.
     let follows = |line: &[u8]| -> usize {
@@ -183,26 +183,27 @@ fn a_truncated_journal_keeps_its_complete_writes() {
         text.split(' ').nth(3).unwrap().parse().unwrap()
     };
     let mut at = 0;
-    let mut whole = (0, 0);
+    // The number of records and of bytes up to the last complete write.
+    let mut complete_writes = (0, 0);
     let mut number = 0;
-    // The first write after 30 records. Whether a cut record is removed depends only on the last write, so a short
-    // journal is enough.
-    let mut short = None;
+    // The first line from the 30th on that ends a write: its first byte, its end and its number. Only the last write
+    // decides whether a cut record is removed, so a short journal is enough.
+    let mut line_to_cut = None;
     for line in &lines {
         at += line.len();
         number += 1;
         if follows(line) == 0 {
-            whole = (number, at);
+            complete_writes = (number, at);
             if number >= 30 {
-                short.get_or_insert((at - line.len(), at, number));
+                line_to_cut.get_or_insert((at - line.len(), at, number));
             }
         }
-        assert_eq!(records(&life, &life.journal[..at]).unwrap(), whole, "line {number}");
+        assert_eq!(records(&life, &life.journal[..at]).unwrap(), complete_writes, "line {number}");
         // The signer can always start with it.
         Consumptions::open(&life.file("journal", &life.journal[..at])).unwrap();
     }
-    assert_eq!(whole.1, life.journal.len());
-    let (begin, end, complete) = short.unwrap();
+    assert_eq!(complete_writes.1, life.journal.len());
+    let (begin, end, complete) = line_to_cut.unwrap();
     for cut in begin..end {
         let (count, kept) = records(&life, &life.journal[..cut]).unwrap();
         assert!(count < complete && kept <= cut, "cut at byte {cut}");
@@ -214,7 +215,7 @@ fn a_truncated_journal_keeps_its_complete_writes() {
 /// A changed byte in an acknowledged record can't come from a crash.
 #[test]
 fn a_journal_changed_before_its_last_write_does_not_open() {
-    let life = Life::whole();
+    let life = Life::load();
     let end = life.journal.len();
     for place in (0..end * 9 / 10).step_by(end / 97) {
         let mut bytes = life.journal.clone();

@@ -6,7 +6,8 @@ use strongroom_domain::{
     protocol::{Order, Reply},
 };
 
-fn again<T: Serialize + DeserializeOwned + PartialEq>(bytes: &[u8]) -> bool {
+/// Returns whether the bytes decode. Panics if encoding and decoding the value again changes it.
+fn round_trips<T: Serialize + DeserializeOwned + PartialEq>(bytes: &[u8]) -> bool {
     let Ok(read) = serde_json::from_slice::<T>(bytes) else { return false };
     let written = serde_json::to_vec(&read).unwrap();
     assert!(
@@ -22,14 +23,14 @@ fn again<T: Serialize + DeserializeOwned + PartialEq>(bytes: &[u8]) -> bool {
 }
 
 pub(super) fn order(bytes: &[u8]) -> bool {
-    again::<Order>(bytes)
+    round_trips::<Order>(bytes)
 }
 
 pub(super) fn reply(bytes: &[u8]) -> bool {
-    again::<Reply>(bytes)
+    round_trips::<Reply>(bytes)
 }
 
 /// A quorum's certificate that the log continues from an earlier entry.
 pub(super) fn certificate(bytes: &[u8]) -> bool {
-    again::<LogResumed>(bytes)
+    round_trips::<LogResumed>(bytes)
 }

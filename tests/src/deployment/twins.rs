@@ -1,5 +1,5 @@
 //! Twins are two HSM tokens with the same keys, so that either of their signers can sign alone. The
-//! keys are made in the token of one signer, the maker, and copied to the other. Here this copies
+//! keys are generated in one token, the original, and copied to the other. Here this copies
 //! SoftHSM's files; vendors of real HSMs have their own tools. Tests can also make a token hang.
 
 use std::io::{BufRead as _, BufReader};
@@ -30,20 +30,20 @@ pub fn token(signer: &SignerProcess) -> PathBuf {
     tokens.next().expect("a token").expect("an entry").path()
 }
 
-/// Gives a signer a token with a copy of the maker's objects, and restarts the signer with it.
-pub fn give_twin(of_maker: &Hsm, to: &mut SignerProcess) {
+/// Gives a signer a token with a copy of the original's objects, and restarts the signer with it.
+pub fn give_twin(original: &Hsm, to: &mut SignerProcess) {
     let objects = to.folder.join("tokens");
     let configuration = to.folder.join("softhsm2.conf");
-    replicate(&of_maker.objects, &objects);
+    replicate(&original.objects, &objects);
     let text = format!(
         "directories.tokendir = {}\nobjectstore.backend = file\nlog.level = ERROR\n",
         objects.display()
     );
     std::fs::write(&configuration, text).expect("a file");
     let pin_file = to.folder.join("pin");
-    std::fs::copy(&of_maker.pin_file, &pin_file).expect("a copy");
+    std::fs::copy(&original.pin_file, &pin_file).expect("a copy");
     to.stop();
-    to.hsm = Some(Hsm { configuration, pin_file, objects, ..of_maker.clone() });
+    to.hsm = Some(Hsm { configuration, pin_file, objects, ..original.clone() });
     to.start();
 }
 

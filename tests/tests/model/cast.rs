@@ -77,15 +77,16 @@ pub(crate) fn approver(number: u8) -> PersonId {
     PersonId(Uuid::from_u128(0x400 + u128::from(number)))
 }
 
-/// A member of the group requests the second transfer.
-pub(crate) fn maker(question: u8) -> PersonId {
-    if question == 1 { approver(APPROVERS - 1) } else { CLERK }
+/// The maker of the proposal with this number (see [`proposal`]). A member of the group requests the second transfer,
+/// which has the number 1.
+pub(crate) fn maker(proposal_number: u8) -> PersonId {
+    if proposal_number == 1 { approver(APPROVERS - 1) } else { CLERK }
 }
 
 /// Whether this person would approve this transfer. The second one never gets a quorum, because one
 /// of the two who would approve it is its initiator.
-pub(crate) const fn is_willing(question: u8, approver: u8) -> bool {
-    question != 1 || approver != 1
+pub(crate) const fn is_willing(proposal_number: u8, approver: u8) -> bool {
+    proposal_number != 1 || approver != 1
 }
 
 pub(crate) fn time(tick: u8) -> Timestamp {

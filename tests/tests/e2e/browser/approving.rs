@@ -58,7 +58,7 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     house.close();
 }
 
-/// Checks that the page shows the payment's destination, amount and deadline.
+/// Checks that the page shows the payment's amount, destination, network, highest fee and approvals so far.
 fn reads(browser: &Browser, destination: &str) {
     let amount = browser.find(".amount").unwrap().text();
     assert!(amount.starts_with("0.5") && amount.contains("ETH"), "{amount}");

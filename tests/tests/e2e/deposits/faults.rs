@@ -97,7 +97,7 @@ async fn a_cursor_of_another_log_hides_no_deposit() {
     let txid = node.fund(custody.address.as_str(), PAID);
     let deposit = deposit_of(&node, &custody, &txid);
     node.mine(CONFIRMATIONS);
-    // The cursor of a log without this address is already behind the deposit's block.
+    // The cursor of a log without this address is already past the deposit's block.
     let watching = before.watch_bitcoin(&node);
     watching.until_read(node.height()).await;
     watching.kill();

@@ -13,39 +13,73 @@
     reason = "its tables of cases are long; every answer but one is wrong"
 )]
 
+// Transactions that differ from what people approved.
 mod attempts;
+// Every case, with the answer that a signer must give.
 mod catalogue;
+// Key ceremonies without a quorum, or with altered messages.
 mod ceremonies;
+// A holder that cheats in a signing session.
 mod cheats;
+// Forged or withheld answers of compliance.
 mod compliance;
+// False payments of a multisig wallet.
 mod cosigned_payments;
+// Replaced cosigners of a multisig wallet.
 mod cosigner_keys;
+// The honest multisig wallet for the tests of cosigners.
 mod cosigners;
+// Operators' commands on a signer's machine.
 mod desk;
+// Wrong messages in the spend proof of an Ed25519 key.
 mod ed25519;
+// Invalid logs and forged approvals.
 mod entries;
+// The writer of honest and false logs.
 mod forge;
+// Attempts to loosen delays, limits, roles and quarantines.
 mod governed;
+// False orders for the institution's Lightning node.
 mod lightning;
+// A connection to a signer with the server's TLS key.
 mod link;
+// Orders at the wrong time, and signers with old disks.
 mod lives;
+// The keys of the log and of the outside witnesses.
 mod notary;
+// An offline signer that gets the same false logs.
 mod offline;
+// Repeated orders, and two servers at once.
 mod orders;
+// False dates that would end a delay or free a limit.
 mod own_time;
+// Rights that nobody granted.
 mod powers;
+// Proofs for another key, epoch or purpose.
 mod proofs;
+// A signer that is killed at every step.
 mod restarts;
+// The restoring of a lost share from backup pieces.
 mod restoring;
+// Wrong messages in the rounds of every threshold protocol.
 mod rounds;
+// FROST's second round after a wrong first one.
 mod sessions;
+// The signers, in the test's process or in their own.
 mod signers;
+// Connections of strangers, and bytes that aren't orders.
 mod strangers;
+// False fee bumps and cancellations.
 mod stuck;
+// False rotations and sweeps.
 mod sweeps;
+// The builders of honest and false transactions.
 mod transactions;
+// Internal moves beyond their rules.
 mod upkeep;
+// Forked and rolled back logs, and too few cosignatures.
 mod witnesses;
+// The signers and the honest log with which each test begins.
 mod world;
 
 use strongroom_tests::founding;

@@ -126,3 +126,10 @@ fn an_asset_without_a_fee_cap_or_confirmations_is_not_served() {
     assert_eq!(events.len(), 2, "asked and refused");
     assert_eq!(Amount::ZERO, book.state.accounts[&LTC_ACCOUNT].claim().unwrap().pending());
 }
+
+#[test]
+fn a_transfers_proposal_is_not_enacted_as_a_policy() {
+    let mut book = Book::funded();
+    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    book.refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, Rule::ProposalKind);
+}

@@ -8,7 +8,7 @@
 
 use crate::{
     bank::Bank,
-    book::{HALF, eth, house, house_with, public, secret, sign_low_s},
+    book::{ETH_SEED, HALF, STRANGER_SEED, eth, house, house_with, public, secret, sign_low_s},
     peer::Peer,
     world::{CLIENT, ETH, MAKER, OFFICER, transfer},
 };
@@ -32,10 +32,6 @@ const LEI: &str = "529900T8BM49AURSDO55";
 const TRANSACTION: &str = "5555555555555555555555555555555555555555555555555555555555555555";
 /// A whole ether has so many units.
 const ETHER: u128 = 2 * HALF;
-/// The seed of the key of a bank's wallet.
-const WALLET_SEED: u8 = 7;
-/// The seed of the key of the address that [`Bank::pay`] pays.
-const DESTINATION_SEED: u8 = 8;
 
 async fn bank() -> Bank {
     Bank::open(LEI, "Smith, Alice", house).await
@@ -57,7 +53,7 @@ fn stranger() -> Address {
 async fn agree_and_pay(loses_calls: bool) -> [Bank; 2] {
     let sender = bank().await;
     // The payee's bank has the two keys the other way round, so that its wallet has the address that the sender pays.
-    let other = |log: &Path| house_with(log, eth::<DESTINATION_SEED, WALLET_SEED>());
+    let other = |log: &Path| house_with(log, eth::<STRANGER_SEED, ETH_SEED>());
     let payee = Bank::open("5493001KJTIIGC8Y1R12", "Jones, Bob", other).await;
     sender.admit(&payee.known_as).await;
     payee.admit(&sender.known_as).await;
@@ -314,6 +310,7 @@ async fn the_journal_says_who_read_names_by_a_command() {
 }
 
 /// Signs a text as a client's own wallet does, with the key of this seed.
+/// [`Bank::pay`] pays to the address of [`STRANGER_SEED`].
 pub(crate) async fn signed(bank: &Bank, seed: u8, text: &str) -> String {
     let house = bank.house.lock().await;
     let sender = Context::of(&house.state, ETH.wallet()).unwrap().sender();
@@ -339,13 +336,13 @@ async fn a_signature_proves_one_address_of_one_client() {
 
     let own_address = (CLIENT, ETH.network, &address);
     let text = bank.desk().challenge(own_address).unwrap();
-    let right = signed(&bank, DESTINATION_SEED, &text).await;
+    let right = signed(&bank, STRANGER_SEED, &text).await;
     let refused = |own_address, signature: &str| {
         bank.desk().prove(own_address, signature).unwrap_err().to_string()
     };
     let other = signed(&bank, 9, &text).await;
     assert!(refused(own_address, &other).contains("make a test payment"));
-    let earlier = signed(&bank, DESTINATION_SEED, &text.replace("Date: 20", "Date: 19")).await;
+    let earlier = signed(&bank, STRANGER_SEED, &text.replace("Date: 20", "Date: 19")).await;
     assert!(refused(own_address, &earlier).contains(&text));
     for others in
         [(ClientId(Uuid::from_u128(9)), network, &address), (CLIENT, network, &stranger())]

@@ -19,7 +19,8 @@ use strongroom_domain::{
 use strongroom_secrets::{DurableFileError, Existing, write_durably};
 use uuid::Uuid;
 
-/// The folder with a file for each payment that is sampled or that a case stops. It names the check that officers answer.
+/// The folder with a file for each payment that is sampled or that a case stops. The file names
+/// the check that officers answer.
 const FOLDER: &str = "reviews";
 
 /// The payments that wait for officers although no check has found anything.

@@ -23,7 +23,8 @@ use crate::{
 const STATE_KEY: &str = "alarms";
 /// The pause between two comparisons, so webhooks learn of an alarm at most this much later.
 const INTERVAL: Duration = Duration::from_secs(10);
-/// After a restart, items need this long to find out that they still wait. Until then, the stored alarms count as open.
+/// After a restart, items need this long to find out that they still wait. Until then, the alarms from
+/// before the restart count as open.
 const RESTART_GRACE: Duration = Duration::from_mins(2);
 
 /// A problem, the time since when it lasts, and the action that ends it.
@@ -55,6 +56,8 @@ struct AlarmBoardParts {
     webhooks: Webhooks,
     state: ServerState,
     started: Instant,
+    /// The alarms that were open when this process started, and that no item has reported since.
+    inherited: Mutex<Alarms>,
     /// A copy of the alarms that the server's state contains.
     stored: Mutex<Alarms>,
 }
@@ -67,8 +70,11 @@ impl AlarmBoard {
             None
         });
         let alarms = loaded.map_or_else(Vec::new, |loaded| loaded.value);
-        let stored = Mutex::new(alarms.into_iter().map(with_key).collect());
-        Self(Arc::new(AlarmBoardParts { worker, webhooks, state, started: Instant::now(), stored }))
+        let alarms: Alarms = alarms.into_iter().map(with_key).collect();
+        let inherited = Mutex::new(alarms.clone());
+        let stored = Mutex::new(alarms);
+        let started = Instant::now();
+        Self(Arc::new(AlarmBoardParts { worker, webhooks, state, started, inherited, stored }))
     }
 
     /// Returns all open alarms, the oldest first.
@@ -94,9 +100,9 @@ impl AlarmBoard {
             current.insert(key, Alarm { job, subject, reason, since, action, role, items });
         }
         if self.0.started.elapsed() < RESTART_GRACE {
-            for (key, alarm) in stored.iter() {
-                current.entry(key.clone()).or_insert_with(|| alarm.clone());
-            }
+            let mut inherited = self.0.inherited.lock().unwrap_or_else(PoisonError::into_inner);
+            inherited.retain(|key, _| !current.contains_key(key));
+            current.extend(inherited.clone());
         }
         current
     }
@@ -258,16 +264,43 @@ mod tests {
         let board = start(&mut worker).await;
         assert_eq!(board.list(), std::slice::from_ref(&alarm));
         until("open again", || !worker.handle().alarms().is_empty()).await;
-        assert_eq!(board.list(), [alarm]);
+        assert_eq!(board.list(), std::slice::from_ref(&alarm));
 
-        // It closes by itself, but not in the first two minutes.
+        // Once its item has reported it, it closes with the item's wait.
         blocked.store(false, Ordering::Relaxed);
         worker.handle().notify(Wakeup::Signers);
         until("closed", || worker.handle().alarms().is_empty()).await;
-        assert_eq!(board.list().len(), 1);
+        assert_eq!(board.list(), []);
+
+        // If no item reports it after a restart, it closes after two minutes.
+        worker.stop().await;
+        let mut worker = Worker::new(&bus);
+        let board = start(&mut worker).await;
+        assert_eq!(board.list(), [alarm]);
         tokio::time::pause();
         tokio::time::advance(RESTART_GRACE).await;
         assert!(board.list().is_empty());
+    }
+
+    /// Otherwise custodians would be sent to a signer that they have just visited.
+    #[tokio::test]
+    async fn an_alarm_that_opened_after_the_start_closes_at_once() {
+        let folder = tempfile::tempdir().unwrap();
+        let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
+        let state = ServerState::in_folder(folder.path()).await;
+        let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
+        let webhooks = Webhooks::new(Vec::new(), outbox, state.clone());
+        let mut worker = Worker::new(&bus);
+        let board = AlarmBoard::open(worker.handle(), webhooks, state).await;
+        let blocked = Arc::new(AtomicBool::new(true));
+        worker.start(Blocked(Arc::clone(&blocked)));
+        until("open", || !board.list().is_empty()).await;
+        board.step(&"webhooks", &mut Alarms::new()).await.unwrap();
+
+        blocked.store(false, Ordering::Relaxed);
+        worker.handle().notify(Wakeup::Signers);
+        until("closed", || worker.handle().alarms().is_empty()).await;
+        assert_eq!(board.list(), []);
     }
 
     #[tokio::test]

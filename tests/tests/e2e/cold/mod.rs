@@ -61,14 +61,18 @@ impl House {
         &self.strongroom.desk
     }
 
-    /// Visits all signers for which something waits. Returns what their custodians read and typed.
-    fn visit(&self, decide: Decide<'_>) -> Vec<String> {
+    /// Returns the signers for which something waits.
+    fn due(&self) -> Vec<&SignerMachine> {
         let alarms = self.desk().initiator().get("/alarms").ok();
         let alarms = alarms.as_array().unwrap().iter();
         let alarms: String =
             alarms.filter(|alarm| alarm["role"] == "key-custodian").map(Value::to_string).collect();
-        let due: Vec<_> =
-            self.machines.iter().filter(|machine| alarms.contains(&machine.id)).collect();
+        self.machines.iter().filter(|machine| alarms.contains(&machine.id)).collect()
+    }
+
+    /// Visits all signers for which something waits. Returns what their custodians read and typed.
+    fn visit(&self, decide: Decide<'_>) -> Vec<String> {
+        let due = self.due();
         let desk = self.desk();
         thread::scope(|scope| {
             let visits =
@@ -145,13 +149,12 @@ fn a_cold_wallet_refills_a_hot_one_and_gets_the_excess_back() {
         "oslo" => sign(machine, amount),
         _ => String::new(),
     };
-    let mut read = Vec::new();
     let started = Instant::now();
-    while read.is_empty() {
-        assert!(started.elapsed() < TIMEOUT, "nothing waits for custodians");
+    while house.due().len() < house.machines.len() {
+        assert!(started.elapsed() < TIMEOUT, "the refill doesn't wait for all custodians");
         thread::sleep(Duration::from_millis(100));
-        read = house.visit(&decide);
     }
+    let read = house.visit(&decide);
     let visits = desk.initiator().get("/visits").ok();
     assert!(visits.to_string().contains("nobody called us"), "{visits}");
     let [out, back] = ["out", "back"].map(|name| house.root.path().join(name));

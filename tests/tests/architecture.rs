@@ -236,7 +236,12 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
     ),
     (
         "the institution's own Lightning node",
-        &["crates/lightning-gate/src/", "crates/cli/src/lib.rs", "crates/client/src/lightning.rs"],
+        &[
+            "crates/lightning-gate/src/",
+            "crates/cli/src/lib.rs",
+            "crates/client/src/lib.rs",
+            "crates/client/src/lightning.rs",
+        ],
     ),
     (
         "multisig wallets, which only Bitcoin's family has",
@@ -291,13 +296,14 @@ fn root() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().unwrap().to_path_buf()
 }
 
-/// For this platform only, because builds don't download packages of other platforms.
+/// For this platform only, so that packages of other platforms needn't be downloaded. Those of features that the
+/// tests are built without may have to be.
 fn metadata() -> serde_json::Value {
     let version = Command::new(env!("CARGO")).arg("-vV").output().unwrap();
     let version = String::from_utf8(version.stdout).unwrap();
     let platform = version.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--format-version", "1", "--locked", "--offline"])
+        .args(["metadata", "--format-version", "1", "--locked"])
         .args(["--filter-platform", platform])
         .current_dir(root())
         .output()

@@ -156,13 +156,17 @@ impl FreeCoins {
             && coin.tokens.iter().all(|(asset, amount)| fits(asset, *amount))
     }
 
-    /// Returns `None` if the UTXO is here already, or a sum would be above 2^128.
+    /// Returns `None` and changes nothing if the UTXO is here already, or a sum would be above 2^128.
     pub(super) fn insert(&mut self, coin: Coin) -> Option<()> {
+        if self.by_outpoint.contains_key(&coin.outpoint) || !self.has_room_for(&coin) {
+            return None;
+        }
         self.native.insert(coin.amount, &coin.outpoint)?;
         for (asset, amount) in &coin.tokens {
             self.tokens.entry(*asset).or_default().insert(*amount, &coin.outpoint)?;
         }
-        self.by_outpoint.insert(coin.outpoint.clone(), coin).is_none().then_some(())
+        self.by_outpoint.insert(coin.outpoint.clone(), coin);
+        Some(())
     }
 
     /// Returns `None` if the UTXO isn't here.
@@ -300,5 +304,13 @@ mod tests {
         assert_eq!(free.smallest_above(Amount::new(1)).map(units).collect::<Vec<_>>(), [5, 9]);
         assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(15));
         assert_eq!(free.insert(coin(5)), None, "it is there already");
+    }
+
+    #[test]
+    fn a_utxo_that_is_inserted_twice_counts_once() {
+        let mut free = FreeCoins::default();
+        free.insert(coin(5)).unwrap();
+        assert_eq!(free.insert(coin(5)), None);
+        assert_eq!(free.sum(Network::LITECOIN_REGTEST.native_asset()), Amount::new(5));
     }
 }

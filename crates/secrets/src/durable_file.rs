@@ -19,7 +19,8 @@ pub enum Existing {
     Keep,
 }
 
-/// Why a file was not written. The old file, if there was one, is still there.
+/// Why a file was not written durably. The path has the old file, if there was one, or the whole new
+/// one, if only a later step failed: removing the draft, or syncing the directory.
 #[derive(Debug, Error)]
 pub enum DurableFileError {
     #[error("cannot {step} {}: {source}", path.display())]
@@ -52,7 +53,7 @@ pub(crate) fn write_durably_by(
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else {
         return Err(DurableFileError::NoName { path: path.to_owned() });
     };
-    let directory = if directory.as_os_str().is_empty() { Path::new(".") } else { directory };
+    let directory = or_current_directory(directory);
     let mut draft_name = std::ffi::OsString::from(".");
     draft_name.push(name);
     draft_name.push(format!(".{:016x}.draft", OsRng.next_u64()));
@@ -65,7 +66,7 @@ pub(crate) fn write_durably_by(
         let _ = fs::remove_file(&draft);
     }
     result?;
-    // Until then, a crash could undo the change.
+    // Until the directory is synced, a crash could undo the change.
     sync_directory(directory).map_err(at("sync the directory of", path))
 }
 
@@ -73,14 +74,21 @@ pub(crate) fn write_durably_by(
 pub(crate) fn remove_drafts(path: &Path) -> io::Result<()> {
     let (Some(directory), Some(name)) = (path.parent(), path.file_name()) else { return Ok(()) };
     let start = format!(".{}.", name.to_string_lossy());
-    for entry in fs::read_dir(directory)? {
+    for entry in fs::read_dir(or_current_directory(directory))? {
         let entry = entry?;
         let name = entry.file_name().to_string_lossy().into_owned();
-        if name.starts_with(&start) && name.strip_suffix(".draft").is_some() {
+        let random_part = name.strip_prefix(&start).and_then(|rest| rest.strip_suffix(".draft"));
+        // With a dot in it, the draft is of another file, such as `name.other`.
+        if random_part.is_some_and(|part| !part.contains('.')) {
             fs::remove_file(entry.path())?;
         }
     }
     Ok(())
+}
+
+/// Returns `.` for the empty path, which is the parent of a bare file name.
+fn or_current_directory(directory: &Path) -> &Path {
+    if directory.as_os_str().is_empty() { Path::new(".") } else { directory }
 }
 
 /// Makes new, renamed or removed names in `directory` durable.
@@ -111,4 +119,26 @@ fn put_in_place(draft: &Path, path: &Path, existing: Existing) -> Result<(), Dur
 fn at(step: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DurableFileError {
     let path = path.to_owned();
     move |source| DurableFileError::Io { step, path, source }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn drafts_of_a_file_with_a_longer_name_stay() {
+        let folder = tempfile::tempdir().unwrap();
+        let own_draft = folder.path().join(".state.0123456789abcdef.draft");
+        let other_draft = folder.path().join(".state.old.0123456789abcdef.draft");
+        fs::write(&own_draft, b"").unwrap();
+        fs::write(&other_draft, b"").unwrap();
+        remove_drafts(&folder.path().join("state")).unwrap();
+        assert!(!own_draft.exists());
+        assert!(other_draft.exists());
+    }
+
+    #[test]
+    fn drafts_of_a_bare_file_name_can_be_removed() {
+        remove_drafts(Path::new("no-such-file")).unwrap();
+    }
 }

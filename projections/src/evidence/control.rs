@@ -12,7 +12,10 @@ const POPULATION: &[&str] = &["position", "subject"];
 /// The columns that its second query must return.
 const EXCEPTIONS: &[&str] = &["position", "subject", "reason"];
 /// SQL that a query can't contain. Its result would be different each time, so nobody could make the same report again.
-const UNREPEATABLE_SQL: &[&str] = &["'now'", "current_", "random"];
+/// Without arguments, SQLite's functions for dates mean now, and `time()` also finds `datetime()`. The list catches
+/// mistakes, not every spelling.
+const UNREPEATABLE_SQL: &[&str] =
+    &["'now'", "current_", "random", "date()", "time()", "unixepoch()", "julianday()"];
 /// Words that a control can't contain, because only people can say this of an institution.
 const FORBIDDEN_CLAIMS: &[&str] = &["compliant", "certified"];
 
@@ -217,14 +220,17 @@ pub(super) fn run_query(
     }
     let optional_columns =
         ["reason", "owner", "remedy"].map(|name| has_column(&statement, name).then_some(name));
+    let position_column = statement.column_index("position")?;
     let mut rows = statement.raw_query();
     let mut results = Vec::new();
     while let Some(row) = rows.next()? {
         let text =
             |name: Option<&str>| name.map_or(Ok(None), |name| row.get::<_, Option<String>>(name));
         let [reason, owner, remedy] = optional_columns;
+        let position: i64 = row.get(position_column)?;
         results.push(ControlResult {
-            position: row.get::<_, i64>("position")?.unsigned_abs(),
+            position: u64::try_from(position)
+                .map_err(|_| rusqlite::Error::IntegralValueOutOfRange(position_column, position))?,
             subject: row.get("subject")?,
             reason: text(reason)?,
             owner: text(owner)?,

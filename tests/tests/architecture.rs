@@ -428,6 +428,7 @@ fn rust_files() -> Vec<PathBuf> {
     let output =
         Command::new("git").args(["ls-files", "*.rs"]).current_dir(root()).output().unwrap();
     let listed = String::from_utf8(output.stdout).unwrap();
+    assert!(output.status.success() && !listed.is_empty(), "these tests need a git checkout");
     listed.lines().map(|line| root().join(line)).filter(|path| path.exists()).collect()
 }
 
@@ -601,7 +602,7 @@ fn no_secret_type_can_print_or_be_serialised() {
                 });
                 for derive in derives {
                     let prints = derive.contains("Debug") || derive.contains("Serialize");
-                    assert!(!prints, "{}:{}: {derive}", shown(path), number);
+                    assert!(!prints, "{}:{}: {derive}", shown(path), number + 1);
                 }
             }
         }

@@ -93,15 +93,21 @@ impl ServerClient {
 
     fn refused(&self, status: reqwest::StatusCode, text: &str) -> anyhow::Error {
         let problem: Option<Value> = serde_json::from_str(text).ok();
-        let reason = problem_line(&status.to_string(), problem.as_ref());
+        let reason = problem_line(status, problem.as_ref());
         anyhow!("the server {}: {reason}", self.server)
     }
 }
 
 /// A problem document in one line.
-fn problem_line(status: &str, problem: Option<&Value>) -> String {
+fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String {
     let field = |name: &str| problem.and_then(|problem| problem.get(name)).and_then(Value::as_str);
-    let detail = field("detail").or(field("title")).unwrap_or("this isn't a Strongroom server");
+    // A proxy can fail after it has passed the request on.
+    let without_document = if status.is_server_error() {
+        "a proxy may have answered. The request may have taken effect: check before you repeat it"
+    } else {
+        "this isn't a Strongroom server"
+    };
+    let detail = field("detail").or(field("title")).unwrap_or(without_document);
     match field("rule") {
         Some(rule) => format!("{status}, rule {rule}: {detail}"),
         None => format!("{status}: {detail}"),
@@ -124,4 +130,16 @@ fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
             .clone_into(&mut reason);
     }
     anyhow!("the server {server}: {reason}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::problem_line;
+    use reqwest::StatusCode;
+
+    #[test]
+    fn a_failed_proxy_may_have_passed_the_request_on() {
+        assert!(problem_line(StatusCode::BAD_GATEWAY, None).contains("may have taken effect"));
+        assert!(problem_line(StatusCode::NOT_FOUND, None).contains("isn't a Strongroom server"));
+    }
 }

@@ -59,7 +59,7 @@ impl StarknetNode {
         nonce.map(Some).ok_or_else(|| self.rpc.malformed(METHOD, "more than 64 bits"))
     }
 
-    /// Returns a message if a transaction in a block up to `height` has used the ledger's nonce. The network's
+    /// Returns a message if a transaction in a block up to `height` has used the log's nonce. The network's
     /// are higher by 1, because an account's deployment has the first.
     pub(super) async fn is_used(
         &self,
@@ -77,7 +77,7 @@ impl StarknetNode {
         }))
     }
 
-    /// An account that isn't deployed can't be tried. Its first payment has the usual limits.
+    /// An account that isn't deployed can't be tried. Its first payment has the usual limits, for which `gas: 0` stands.
     pub(super) async fn try_payment(
         &self,
         from: &Address,
@@ -131,6 +131,11 @@ impl StarknetNode {
                 let balance = self.balance(&self.word(address)?, token, height).await?;
                 holdings.add(address, *asset, balance);
             }
+        }
+        // Balances are read by height, so after a reorganisation some would be of another block.
+        let header = self.header(&at(height)).await?.ok_or_else(chain_changed)?;
+        if header.at().hash != holdings.at.hash {
+            return Err(chain_changed());
         }
         Ok(Some(holdings))
     }

@@ -28,7 +28,8 @@ pub enum CommitmentError {
 /// holder's public share.
 ///
 /// For a `dkls23-secp256k1/1` key it checks only the curve, because only signers can read that
-/// key's public package.
+/// key's public package. The number of points is checked by the command that records the backup: it
+/// must be the backup's threshold, which is at least 2.
 pub fn check_commitment(
     protocol: Protocol,
     public_package: &Bytes,

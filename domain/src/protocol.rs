@@ -153,7 +153,7 @@ pub enum Reply {
         confirmed: EpochConfirmed,
     },
     Signatures {
-        /// One for each input: 64 bytes, `r ‖ s`, low s.
+        /// One for each input. With ECDSA it has 64 bytes, `r ‖ s`, low s. With Ed25519 it is as in RFC 8032.
         signatures: Vec<Bytes>,
     },
     /// Answers [`Order::Probe`]: the signer can use the key.

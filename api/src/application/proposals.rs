@@ -129,7 +129,8 @@ impl Application {
         network.ok_or_else(|| Failure::NotFound { what: "deposit", id: deposit.to_string() })
     }
 
-    /// Refuses tokens that wallets can't hold, because none can be removed from the policy later.
+    /// Refuses tokens that wallets can't hold, because none can be removed from the policy later. Only a node can
+    /// tell, so a token of a network for which the server has none is not checked.
     async fn check_new_tokens(&self, policy: &Policy) -> Result<(), Failure> {
         let admitted = self.bus().read(State::tokens);
         for (asset, token) in &policy.tokens.0 {

@@ -306,8 +306,9 @@ impl Aggregate for Clearance {
         match self.newest(&answered.check) {
             // The compliance server repeats an answer if it doesn't know whether it arrived.
             Some(newest) if *newest == new => Ok(Vec::new()),
-            // After officers have cleared it, the server can still refuse it, but not make it wait
-            // again.
+            // Only a refusal can replace the answer of officers, which has no period. The server's
+            // newer answers can replace that refusal, like any other of its own. Officers only ever
+            // clear (`decision::clearance::approve`), so there is no refusal of theirs to protect.
             Some(NewestAnswer { answer: Verdict::Clear, period: None, .. })
                 if answered.answer != Verdict::Refuse =>
             {

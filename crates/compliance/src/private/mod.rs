@@ -308,6 +308,7 @@ impl Store {
         at: Timestamp,
     ) -> Result<(), StoreError> {
         self.inner().pending_erasures.push((subject, purpose, at));
+        // `with_keys` carries out pending erasures before any work.
         self.with_keys(|_| Ok(()))
     }
 }
@@ -367,7 +368,8 @@ impl Inner {
         let name = key_row(subject);
         let sealed = keys.seal(&name, self.newest_key()?)?;
         self.swap(vec![Swap { key: name, from: Some(row), to: Some(sealed) }])?;
-        // Another process may have added a record meanwhile.
+        // Another process may have added a record meanwhile. If this step fails, no later attempt finds that record,
+        // because its key is gone. Nobody can decrypt it, but the row of its commitment still names the subject.
         self.delete_records(&folder)
     }
 

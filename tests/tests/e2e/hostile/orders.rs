@@ -1,5 +1,9 @@
 //! The same order many times, two servers at once, and a disk from yesterday. Signers must sign
 //! only one transaction in any case.
+//!
+//! A text such as `sign-two-servers` is the id of a case in `catalogue/`, which has the expected
+//! reply. `answers` asserts that a reply is that one, and `nothing_more` asserts its condition.
+//! `world.pays` makes an honest payment at the end, to show that the signers still work.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -20,18 +24,25 @@ const AT_ONCE: usize = 8;
 /// to the journal.
 fn consumed(world: &World, signer: usize) -> usize {
     let journal = std::fs::read_to_string(world.signers[signer].data.join("journal")).unwrap();
+    // A line is `checksum sequence batch remaining json`, and the JSON is the record.
     let records = journal.lines().filter_map(|line| line.splitn(5, ' ').nth(4));
     records.filter(|record| record.contains("consumed")).collect::<BTreeSet<_>>().len()
+}
+
+/// Sends a signer the rest of the honest log, and a witnessed checkpoint of it.
+fn catch_up(world: &World, signer: usize) {
+    drop(world.reader(signer));
 }
 
 #[test]
 fn eight_identical_orders_at_once_consume_one_attempt() {
     let root = tempfile::tempdir().unwrap();
     let mut world = World::found(root.path(), clock());
-    let account = world.custody(Network::ETHEREUM_DEV);
-    let coins = world.custody(Network::LITECOIN_REGTEST);
-    let transfer = account.honest(&mut world.forge).intent.transfer;
-    drop(world.reader(HSM));
+    let ethereum = world.custody(Network::ETHEREUM_DEV);
+    let litecoin = world.custody(Network::LITECOIN_REGTEST);
+    // The HSM has the whole key. `honest` logs a payment up to where signers can sign it.
+    let transfer = ethereum.honest(&mut world.forge).intent.transfer;
+    catch_up(&world, HSM);
     let before = consumed(&world, HSM);
     let signed: BTreeSet<_> = at_once(&world, HSM, &Order::SignAlone { transfer, attempt: 1 })
         .into_iter()
@@ -42,10 +53,11 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
         .collect();
     assert!(!signed.is_empty());
     nothing_more("sign-eight-orders-to-token", consumed(&world, HSM) == before + 1);
-    world.pays(&account);
+    world.pays(&ethereum);
 
-    let transfer = coins.honest(&mut world.forge).intent.transfer;
-    drop(world.reader(0));
+    // Signer 0 has a share, so the order begins a signing session.
+    let transfer = litecoin.honest(&mut world.forge).intent.transfer;
+    catch_up(&world, 0);
     let before = consumed(&world, 0);
     let replies = at_once(&world, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
@@ -53,7 +65,7 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
     assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
     assert!(others.iter().all(|reply| matches!(reply, Reply::Refused(_))), "{others:?}");
     nothing_more("sign-eight-orders-to-share", consumed(&world, 0) == before + 1);
-    world.pays(&coins);
+    world.pays(&litecoin);
 }
 
 fn at_once(world: &World, signer: usize, order: &Order) -> Vec<Reply> {
@@ -109,6 +121,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     world.signers[0].kill();
     copy(&world.signers[0].data, &image);
     world.signers[0].start();
+    // The signer consumes an attempt after the image was taken, and then loses its disk.
     let common = world.forge.clone();
     let coin = custody.fund(&mut world.forge);
     let request = custody.ask_and_approve(&mut world.forge);
@@ -121,13 +134,14 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     copy(&image, &data);
     world.signers[0].start();
 
+    // The server shows it another history, which forks where the image was taken.
     let mut other = common;
     let stolen = custody.honest(&mut other).intent.transfer;
     let mut link = world.link(0);
     let head = link.head();
     link.follow(other.after(head.position));
     answers("time-old-disk-image-other-history", &link.commit(stolen, 1));
-    // Fewer than half of the witnesses.
+    // Four outside witnesses are fewer than half: there are over twice as many of them as signers.
     let few = other.witnessed(0..4).to_string();
     let reply = link.ask(&Order::Checkpoint { checkpoint: few });
     answers("time-old-disk-image-few-witnesses", &reply);

@@ -1,16 +1,22 @@
 //! The four rounds of a ceremony that generates a key or changes its shares.
 //!
-//! Each holder chooses a random polynomial, and gives each other holder a point of it. The sum of the
-//! points that a holder gets is its share. In a change of shares all polynomials are 0 at 0, and the
-//! sum is added to the old share, so the key stays the same. A holder opens its commitments only after
-//! all others have committed, so nobody can fit its own values to theirs.
+//! Each holder chooses a random polynomial, and gives each other holder a point of it, a *fragment*.
+//! The sum of the fragments that a holder gets is its share. In a change of shares all polynomials are
+//! 0 at 0, and the sum is added to the old share, so the key stays the same. A holder opens its
+//! commitments only after all others have committed, so nobody can fit its own values to theirs.
+//!
+//! In a change, one participant can start without a whole share, because it joins or was restored from
+//! a backup. The others send it what it lacks in round 1, which is the *repair* (`change.rs`). From
+//! then on it is a holder like them.
+//!
+//! `chain` always means the chain code of BIP 32, to which each holder of a new key contributes a part.
 //!
 //! Each pair of holders also prepares how it will sign: a common *seed*, for random numbers that
 //! cancel out, and the *multiplications* of two secrets that reveal neither.
 //!
 //! | round | broadcast | private messages |
 //! |---|---|---|
-//! | 1 | a part of the session's id | a point of a polynomial, and data for a joining participant |
+//! | 1 | a part of the session's id | a fragment, and data for a joining participant |
 //! | 2 | commitments to a proof and to a part of the chain code | a commitment to a seed |
 //! | 3 | the proof and that part | the seed, and data for the multiplications of each pair |
 //! | 4 | nothing: each holder computes its new share | |
@@ -51,15 +57,17 @@ const DOMAIN: &[u8] = b"strongroom/dkls23-ceremony/v1\0";
 
 pub(super) struct DklsCeremony {
     id: [u8; 32],
+    /// This holder's number, the threshold, and the number of holders.
     place: Place,
     starting_share: StartingShare,
+    /// This holder's last broadcast, which the server must return unchanged.
     sent: Vec<u8>,
     stage: Stage,
 }
 
 /// What a holder keeps while it waits for the messages of a round.
 enum Stage {
-    /// In round 1: the point of its polynomial that is for itself.
+    /// In round 1: the fragment of its polynomial that is for itself.
     Offered(Zeroizing<Scalar>),
     /// In round 2.
     Committed(Box<Committed>),
@@ -69,24 +77,33 @@ enum Stage {
 
 struct Committed {
     session: Vec<u8>,
-    point: Scalar,
+    /// The sum of all fragments for this holder: its share, or what is added to its old one.
+    fragment_sum: Scalar,
+    /// The proof that this holder knows that sum, and the commitment to the proof.
     proof: ProofCommitment<Secp256k1>,
+    /// This holder's part of the seed of each pair.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase2to3>,
+    /// This holder's part of the chain code. `None` in a change of shares.
     chain: Option<UniqueKeepDerivationPhase2to3>,
 }
 
 struct Opened {
     session: Vec<u8>,
-    point: Scalar,
+    /// The sum of all fragments for this holder: its share, or what is added to its old one.
+    fragment_sum: Scalar,
+    /// The broadcasts of round 2, which those of round 3 must open.
     commitments: ByParticipant<Commitments>,
+    /// The private messages of round 2, which those of round 3 must open.
     seed_commitments: Vec<SeedCommitment>,
+    /// This holder's part of the seed of each pair.
     seeds: BTreeMap<PartyIndex, KeepInitZeroSharePhase3to4>,
+    /// This holder's secrets for the multiplications of each pair.
     multiplications: BTreeMap<PartyIndex, KeepInitMulPhase3to4<Secp256k1>>,
 }
 
 impl Drop for Committed {
     fn drop(&mut self) {
-        self.point.zeroize();
+        self.fragment_sum.zeroize();
         for kept in self.seeds.values_mut() {
             kept.seed.zeroize();
             kept.salt.zeroize();
@@ -96,7 +113,7 @@ impl Drop for Committed {
 
 impl Drop for Opened {
     fn drop(&mut self) {
-        self.point.zeroize();
+        self.fragment_sum.zeroize();
         for kept in self.seeds.values_mut() {
             kept.seed.zeroize();
         }
@@ -206,23 +223,30 @@ impl DklsCeremony {
             let data = std::mem::replace(&mut decoded.joiner_data, JoinerData::Nothing);
             joiner_data.insert(*sender, data);
         }
-        // A joining participant gets its share now. `New` is only there until the next line.
+        // A joining or restored participant gets its share now, and becomes a `Holder`, so later rounds
+        // refuse the other two. `New` is only a placeholder during this statement.
         self.starting_share = std::mem::replace(&mut self.starting_share, StartingShare::New)
             .completed(self.me(), joiner_data)?;
         // Only a new key needs a chain code. A change of shares keeps the old one.
-        let (point, proof, seeds, seed_commitments, chain) = match &self.starting_share {
+        let (fragment_sum, proof, seeds, seed_commitments, chain) = match &self.starting_share {
             StartingShare::New => {
                 let data = session_data(self.place, session.clone())?;
-                let (point, proof, seeds, seed_commitments, keep, broadcasts) =
+                let (fragment_sum, proof, seeds, seed_commitments, keep, broadcasts) =
                     dkg::phase2::<Secp256k1>(&data, &fragments);
-                (point, proof, seeds, seed_commitments, Some((keep, broadcasts.cc_commitment)))
+                (
+                    fragment_sum,
+                    proof,
+                    seeds,
+                    seed_commitments,
+                    Some((keep, broadcasts.cc_commitment)),
+                )
             }
             StartingShare::Holder { party, .. }
             | StartingShare::Restored { party, .. }
             | StartingShare::Joining { party, .. } => {
-                let (point, proof, seeds, seed_commitments) =
+                let (fragment_sum, proof, seeds, seed_commitments) =
                     party.refresh_complete_phase2(&session, &fragments);
-                (point, proof, seeds, seed_commitments, None)
+                (fragment_sum, proof, seeds, seed_commitments, None)
             }
         };
         let commitments = Commitments {
@@ -234,7 +258,7 @@ impl DklsCeremony {
             private_messages.insert(receiver(&commitment.parties), encode_secret(&commitment)?);
         }
         let chain = chain.map(|(keep, _)| keep);
-        let stage = Committed { session, point, proof, seeds, chain };
+        let stage = Committed { session, fragment_sum, proof, seeds, chain };
         let stage = Stage::Committed(Box::new(stage));
         Ok(self.next_round(encode(&commitments)?, stage, private_messages))
     }
@@ -260,6 +284,8 @@ impl DklsCeremony {
             self.check_parties(*sender, &commitment.parties)?;
             seed_commitments.push(commitment);
         }
+        // This holder keeps `seeds` and `multiplications`. It sends `seed_openings` and `set_ups` as
+        // private messages, and broadcasts `chain`.
         let (seeds, seed_openings, multiplications, set_ups, chain) =
             match (&self.starting_share, &kept.chain) {
                 (StartingShare::New, Some(chain)) => {
@@ -292,7 +318,7 @@ impl DklsCeremony {
         let broadcasts = encode(&Openings { proof: kept.proof.proof.clone(), chain })?;
         let opened = Opened {
             session: std::mem::take(&mut kept.session),
-            point: kept.point,
+            fragment_sum: kept.fragment_sum,
             commitments,
             seed_commitments,
             seeds,
@@ -316,7 +342,8 @@ impl DklsCeremony {
             messages.push(decoded);
         }
         // Copied only when all messages are valid, because nothing wipes the copies if this returns early.
-        let mut seeds: Vec<_> = messages.iter().map(|message| message.seed.clone()).collect();
+        let mut received_seeds: Vec<_> =
+            messages.iter().map(|message| message.seed.clone()).collect();
         let mut set_ups: Vec<_> =
             messages.iter().map(|message| message.multiplication.clone()).collect();
         let new_share = match &self.starting_share {
@@ -324,11 +351,11 @@ impl DklsCeremony {
                 session_data(self.place, kept.session.clone()).and_then(|data| {
                     dkg::phase4::<Secp256k1>(
                         &data,
-                        &kept.point,
+                        &kept.fragment_sum,
                         &opened.proofs,
                         &kept.seeds,
                         &kept.seed_commitments,
-                        &seeds,
+                        &received_seeds,
                         &kept.multiplications,
                         &set_ups,
                         &opened.chain_commitments,
@@ -342,11 +369,11 @@ impl DklsCeremony {
             StartingShare::Holder { party, public } => {
                 let party = party.refresh_complete_phase4(
                     &kept.session,
-                    &kept.point,
+                    &kept.fragment_sum,
                     &opened.proofs,
                     &kept.seeds,
                     &kept.seed_commitments,
-                    &seeds,
+                    &received_seeds,
                     &kept.multiplications,
                     &set_ups,
                 );
@@ -367,7 +394,7 @@ impl DklsCeremony {
             }
         };
         // Also after an error, because the seeds are secret until the share is made.
-        for seed in &mut seeds {
+        for seed in &mut received_seeds {
             seed.seed.zeroize();
             seed.salt.zeroize();
         }

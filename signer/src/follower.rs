@@ -59,7 +59,9 @@ pub enum FollowError {
 /// What the journal says about the log.
 #[derive(Clone, Debug, Default)]
 pub struct JournalState {
+    /// The last entry that the journal records as verified. The log copy must reach it.
     pub acknowledged: Head,
+    /// The tree that this signer cosigned last, as a witness.
     pub cosigned: Option<TreeHead>,
     /// The entry that must follow where the log was resumed.
     pub resumed: Option<LogResumed>,
@@ -115,6 +117,14 @@ impl Follower {
     }
 
     /// Reads the whole copy, and applies the entries that `replayed` doesn't include.
+    ///
+    /// | entries | besides verifying their hashes, this signer |
+    /// |---|---|
+    /// | up to the snapshot's last one | does nothing, because `replayed` includes them |
+    /// | from there to `acknowledged` | applies the rules. It has checked addresses and transactions before |
+    /// | after both | applies the rules, and checks addresses and transactions, as for new entries |
+    ///
+    /// In whichever range the `cosigned` tree ends, the copy must have the same root there.
     fn replay_copy(
         path: &Path,
         journal: JournalState,
@@ -123,18 +133,20 @@ impl Follower {
         mut replayed: Replayed,
     ) -> Result<Self, FollowError> {
         let JournalState { acknowledged, cosigned, resumed, arrivals } = journal;
+        // Waiting times can count from an entry's arrival. The journal's times are loaded first, because
+        // otherwise each entry of the copy would seem to arrive now, and they would begin again.
         replayed.arrivals = replayed.arrivals.recall(arrivals);
         let snapshot_head = replayed.audited.head();
         let mut roots = Roots::default();
         // The copy's entry at the snapshot's end. If it is another one, the snapshot is of another log.
-        let mut copied_head = Head::default();
+        let mut copy_at_snapshot = Head::default();
         let opened = LogCopy::open(path, acknowledged, |entry, leaf, payload| {
             roots.push(leaf);
             if entry.position == snapshot_head.position {
-                copied_head = Head { position: entry.position, leaf };
+                copy_at_snapshot = Head { position: entry.position, leaf };
             }
             if entry.position > snapshot_head.position {
-                if copied_head != snapshot_head {
+                if copy_at_snapshot != snapshot_head {
                     return Err(FollowError::Snapshot(snapshot_head.position).to_string());
                 }
                 let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
@@ -156,10 +168,11 @@ impl Follower {
             }
         });
         // This comes before other errors, because `open` can then try again without the snapshot.
-        if copied_head != snapshot_head {
+        if copy_at_snapshot != snapshot_head {
             return Err(FollowError::Snapshot(snapshot_head.position));
         }
         let opened = opened?;
+        // The journal's times were only for the copy. Later entries arrive when they are received.
         replayed.arrivals.opened();
         if let Some(tree) = cosigned.filter(|tree| tree.size > roots.head().size) {
             return Err(FollowError::Shorter { cosigned: tree.size, copied: roots.head().size });
@@ -189,7 +202,7 @@ impl Follower {
         Ok(&self.replayed)
     }
 
-    /// How many entries the next start must apply, because they are not in the snapshot.
+    /// The number of entries that were applied after the newest snapshot. The next start must apply them again.
     pub const fn applied(&self) -> u64 {
         self.head().position.get().saturating_sub(self.snapshot_end.get())
     }
@@ -287,7 +300,8 @@ impl Follower {
     }
 
     /// Notes that most witnesses had cosigned the entries up to the mark's position by its time.
-    /// So a waiting time may have begun before its entry arrived here. Returns whether one changes.
+    /// That proves that they existed then, so their waiting times count from then, even if they arrived
+    /// here later. Returns whether the start of any waiting time moved.
     pub fn prove(&mut self, mark: Mark) -> bool {
         self.replayed.arrivals.prove(mark)
     }
@@ -320,6 +334,7 @@ impl Follower {
     ) -> Result<u64, FollowError> {
         self.check_running()?;
         self.coverage.note(counting.head().size, counting.cosigners(), now);
+        // Any two checkpoints have 1 witness in common if each has more than half of them.
         let majority = self.replayed.audited.state().charter.in_force()?.cosignatures(1);
         Ok(self.coverage.size(majority))
     }

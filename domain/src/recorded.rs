@@ -111,8 +111,13 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
 
 fn decode_event(element: &[u8], number: usize) -> Result<(Stream, Event), Unreadable> {
     let malformed = || Unreadable::Shape { number };
-    let parts = Payload::parse(element).map_err(|_| malformed())?;
-    let [stream, kind, fields] = parts.elements() else { return Err(malformed()) };
+    let content = element.strip_prefix(b"[").and_then(|rest| rest.strip_suffix(b"]"));
+    // Names of streams and types contain no comma, so the fields needn't be searched for one.
+    let mut parts = content.ok_or_else(malformed)?.splitn(3, |byte| *byte == b',');
+    let (Some(stream), Some(kind), Some(fields)) = (parts.next(), parts.next(), parts.next())
+    else {
+        return Err(malformed());
+    };
     let stream = serde_json::from_slice(stream).map_err(|_| malformed())?;
     let kind: &str = serde_json::from_slice(kind).map_err(|_| malformed())?;
     Ok((stream, Event::decode(kind, fields)?))

@@ -32,18 +32,13 @@ impl<'a> Payload<'a> {
         let mut elements = Vec::new();
         let mut start = 0;
         let mut depth = 0_usize;
-        let mut in_text = false;
-        let mut is_escaped = false;
-        for (offset, byte) in content.iter().enumerate() {
-            if in_text {
-                // After a backslash, a quotation mark doesn't end the text.
-                let ends = *byte == b'"' && !is_escaped;
-                is_escaped = *byte == b'\\' && !is_escaped;
-                in_text = !ends;
-                continue;
-            }
+        let mut offset = 0;
+        while let Some(byte) = content.get(offset) {
             match byte {
-                b'"' => in_text = true,
+                b'"' => {
+                    let closing = closing_quote(content, offset);
+                    offset = closing.ok_or_else(|| expect(end, "the end of an element"))?;
+                }
                 b'[' | b'{' => depth += 1,
                 b']' | b'}' => {
                     depth = depth.checked_sub(1).ok_or_else(|| expect(offset + 1, "an element"))?;
@@ -54,8 +49,9 @@ impl<'a> Payload<'a> {
                 }
                 _ => {}
             }
+            offset += 1;
         }
-        if in_text || depth > 0 {
+        if depth > 0 {
             return Err(expect(end, "the end of an element"));
         }
         elements.push(element(content, start, content.len())?);
@@ -119,6 +115,20 @@ impl Sibling {
             Self::Left(left) => node_hash(left, node),
             Self::Right(right) => node_hash(node, right),
         }
+    }
+}
+
+/// Returns the offset of the quotation mark that ends the text which begins at `opening`. Most bytes of a payload are
+/// in texts, so this loop does as little as it can for each.
+fn closing_quote(content: &[u8], opening: usize) -> Option<usize> {
+    let mut offset = opening + 1;
+    loop {
+        offset += content.get(offset..)?.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        if content.get(offset) == Some(&b'"') {
+            return Some(offset);
+        }
+        // The character after a backslash doesn't end the text.
+        offset += 2;
     }
 }
 

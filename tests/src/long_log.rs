@@ -331,7 +331,7 @@ impl House {
             transaction: signed.transaction.clone(),
             vout: 0,
             block: self.block(0),
-            paid: attempts.request.intent.amount,
+            paid: attempts.request.intent.amount_after_fee(attempts.current.fee).unwrap(),
             fee: attempts.current.fee,
         };
         let wallet = Context::of(state, self.wallet).unwrap();

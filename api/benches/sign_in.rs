@@ -69,7 +69,8 @@ fn session(now: Timestamp) -> Outcome<f64> {
     let sealer = Arc::new(Sealer::create(&data, &Secret::new(b"a passphrase".to_vec()))?);
     let log = LogLocation::Sqlite(data.join("log.db"));
     let file = data.join("state.db");
-    let state = ServerState::open(&log, &Options::default(), &file, sealer);
+    let options = Options::default();
+    let state = ServerState::open(&log, &options, &file, sealer);
     let people = People(runtime.block_on(state)?);
     let person = PersonId(Uuid::from_u128(1));
     let from = "192.0.2.1".parse()?;

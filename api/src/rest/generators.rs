@@ -82,8 +82,12 @@ fn simplify_schema(schema: &mut Map<String, Value>) {
         if variants.len() < count {
             schema.insert("nullable".to_owned(), true.into());
         }
-        let keyword = if variants.len() == 1 { "allOf" } else { "oneOf" };
-        schema.insert(keyword.to_owned(), variants.into());
+        if let [Value::Object(variant)] = variants.as_mut_slice() {
+            // Inside of a second `allOf`, openapi-python-client would lose the variant's fields.
+            schema.append(variant);
+        } else {
+            schema.insert("oneOf".to_owned(), group_objects(variants).into());
+        }
     }
     if schema.get("$ref").is_some_and(|reference| reference == CLIENT) {
         schema.insert("$ref".to_owned(), CLIENT_RECORD.into());
@@ -102,4 +106,17 @@ fn simplify_schema(schema: &mut Map<String, Value>) {
     if let Some(bytes) = schema.get_mut("application/octet-stream") {
         *bytes = json!({ "schema": { "type": "string", "format": "binary" } });
     }
+}
+
+/// Makes one variant of all objects if another variant is a text, because ogen tells variants apart either by their
+/// JSON types or by their fields, but not by both at once.
+fn group_objects(variants: Vec<Value>) -> Vec<Value> {
+    let (objects, mut grouped): (Vec<Value>, Vec<Value>) =
+        variants.into_iter().partition(|variant| variant.get("properties").is_some());
+    if objects.len() > 1 && !grouped.is_empty() {
+        grouped.push(json!({ "oneOf": objects }));
+    } else {
+        grouped.extend(objects);
+    }
+    grouped
 }

@@ -149,7 +149,7 @@ struct AnswerApproval {
     signature: Option<Bytes>,
     /// The signature in another form, such as the answer of a passkey.
     #[serde(default)]
-    #[schema(value_type = Option<Object>)]
+    #[schema(value_type = Option<views::ApprovalEvidence>)]
     evidence: Option<Evidence>,
 }
 
@@ -286,7 +286,7 @@ impl Application {
 #[serde(deny_unknown_fields)]
 struct TightenPolicy {
     /// The whole policy, with the next version number. It must forbid all that the one in force forbids.
-    #[schema(value_type = Object)]
+    #[schema(value_type = views::PolicyDocument)]
     policy: Policy,
 }
 

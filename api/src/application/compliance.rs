@@ -116,7 +116,7 @@ fn about_prices_and_differences() -> Vec<Operation> {
 struct QuotePrice {
     /// The asset, the currency, the price in the currency's smallest unit, the time, and the signature of
     /// the source that the policy names.
-    #[schema(value_type = Object)]
+    #[schema(value_type = views::SignedPrice)]
     quoted: Quoted,
 }
 
@@ -178,7 +178,7 @@ struct SetClientStatus {
     #[schema(value_type = String)]
     client: ClientId,
     /// `active` with `class` and `review_by`, or `closed` with `since`.
-    #[schema(value_type = Object)]
+    #[schema(value_type = views::ClientStatus)]
     standing: clients::ClientStatus,
     /// The commitment to the evidence.
     #[schema(value_type = Option<String>)]

@@ -205,7 +205,7 @@ answers! {
         /// Until when people can approve.
         expires_at: String,
         /// Which signers stop holding the key, which one joins, and which ones help it.
-        #[schema(value_type = Object)]
+        #[schema(value_type = KeyChange)]
         change: Json,
     }
     /// The signer with which no other signer works any more.
@@ -550,6 +550,24 @@ pub struct Attempt;
 #[derive(ToSchema)]
 pub struct Refusal;
 
+// These stand for types of `domain`, which `rest/domain_schemas.json` describes.
+#[derive(ToSchema)]
+pub struct ApprovalEvidence;
+#[derive(ToSchema)]
+pub struct ApprovalKey;
+#[derive(ToSchema)]
+pub struct ClientStatus;
+#[derive(ToSchema)]
+pub struct KeyChange;
+#[derive(ToSchema)]
+pub struct PolicyDecision;
+#[derive(ToSchema)]
+pub struct PolicyDocument;
+#[derive(ToSchema)]
+pub struct SignedPrice;
+#[derive(ToSchema)]
+pub struct Witnessing;
+
 views! {
     /// What would happen if somebody requested the transfer now.
     TransferPreview {
@@ -558,7 +576,7 @@ views! {
         /// Why the rule would forbid the transfer.
         reason: Option<String>,
         /// The result of each rule of the policy, who would have to approve, and how long the transfer would wait.
-        #[schema(value_type = Option<Object>)]
+        #[schema(value_type = Option<PolicyDecision>)]
         decision: Option<Json>,
     }
     /// The signatures that were recorded.
@@ -633,7 +651,7 @@ views! {
         /// All machines.
         machines: Vec<MachineView>,
         /// The witnesses that sign the log besides the signers, and for how many seconds a signature counts.
-        #[schema(value_type = Object)]
+        #[schema(value_type = Witnessing)]
         witnessing: Json,
         /// How many witnesses keys need, and how many may be unavailable.
         cosignatures: Vec<CosignaturesNeeded>,
@@ -658,7 +676,7 @@ views! {
         /// The groups of approvers to which the person belongs.
         groups: Vec<String> = texts(&row.groups),
         /// The public keys with which the person signs approvals.
-        #[schema(value_type = Vec<Object>)]
+        #[schema(value_type = Vec<ApprovalKey>)]
         approval_keys: Json = json(&row.approval_keys),
         /// Whether the person was invited to sign in, and hasn't done so yet.
         invited: bool = row.invitation.is_some(),

@@ -1,4 +1,5 @@
-//! The OpenAPI document. It is made from the routes and the columns of reports, never by hand.
+//! The OpenAPI document. It is made from the routes and the columns of reports. Only the schemas of `domain`'s types
+//! are written by hand.
 
 use std::sync::LazyLock;
 
@@ -12,7 +13,7 @@ use utoipa::{
     },
 };
 
-use super::{examples, generators::for_generators, reports, rows};
+use super::{domain_schemas, examples, generators::for_generators, reports, rows};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -57,6 +58,7 @@ pub fn document() -> &'static Value {
         let (_, frame) = &*super::DOCUMENTED;
         let mut document = serde_json::to_value(frame).unwrap_or_default();
         let (operations, mut schemas) = reports::documentation();
+        schemas.extend(domain_schemas::schemas());
         if let Some(Value::Object(paths)) = document.get_mut("paths") {
             for (path, operation) in operations {
                 let methods = paths.entry(path).or_insert_with(|| json!({}));

@@ -41,7 +41,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("SearchResult.id", ID),
     ("SearchResult.kind", "wallet"),
     ("SetClientStatus.signed", r#"{"machine":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}"#),
-    ("SetClientStatus.standing", STANDING),
     ("ClientStatusSet.standing", "active"),
     ("SessionView.address", "203.0.113.7"),
     ("WalletDescriptor.change", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/1/*))#5v8c4ncq"),
@@ -50,7 +49,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("WebhookMessage.state", "delivered"),
     ("abandon", "{}"),
     ("action", "Start the signer again."),
-    ("approval_keys", r#"[{"ed25519":{"key":"d75a980182b10ab7d54bfed3c964073a"}}]"#),
     ("body", r#"{"type":"transfer.confirmed","timestamp":"2026-01-31T12:00:00Z","data":{}}"#),
     ("can_receive", "20000000"),
     ("can_send", "29000000"),
@@ -81,7 +79,6 @@ static EXAMPLES: &[(&str, &str)] = &[
         r#"{"position":1200,"time":"2026-01-31T12:00:00.000000Z","actor":"saga","payload_root":"9f86…","prev":"4e07…"}"#,
     ),
     ("events", r#"["transfer.confirmed"]"#),
-    ("evidence", r#"{"signature":{"signature":"e5564300c360ac729086e2cc806e828a"}}"#),
     ("fee_total", "100000"),
     ("fills", "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"),
     ("groups", r#"["treasury"]"#),
@@ -116,7 +113,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("place", "1"),
     ("places", "[1, 3]"),
     ("psbt", "cHNidP8BAHECAAAAAQ=="),
-    ("quoted", QUOTED),
     ("readyz.answer", "ready\n"),
     ("reason", "signer-2 doesn't answer"),
     ("receipt.answer", "c2sp.org/tlog-proof@v1\n…"),
@@ -142,15 +138,11 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("webhook_messages.state", "delivered"),
     ("witness_key", PUBLIC_KEY),
     ("witness_policy.answer", "log …\nwitness …\ngroup witnesses 2 w1 w2 w3\nquorum witnesses\n"),
-    ("witnessing", r#"{"max_age_s":600,"outside":[]}"#),
 ];
 
 const PUBLIC_KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
 const NODE: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
 const TRANSACTION: &str = "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7";
-const QUOTED: &str = "{\"asset\":\"litecoin-regtest/ltc\",\"reference\":\"usd\",\
-                      \"minor_units\":\"9150\",\"at\":\"2026-01-31T12:00:00Z\",\
-                      \"signature\":\"e5564300c360ac72\"}";
 const BACKUP: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"epoch\":1,\
                       \"taken_at\":\"2026-01-31T12:00:00.000000Z\",\"threshold\":1,\
                       \"officers\":[\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"],\
@@ -159,7 +151,6 @@ const DRILL: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"epoc
                      \"taken_at\":\"2026-01-31T12:00:00.000000Z\",\
                      \"officers\":[\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"],\
                      \"signature\":\"e5564300c360ac72\"}";
-const STANDING: &str = r#"{"active":{"class":"basic","review_by":"2027-12-31T00:00:00.000000Z"}}"#;
 const VISIT: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"number\":1,\
                      \"head\":{\"position\":1200,\"leaf\":\"9f86d081884c7d65\"},\
                      \"at\":\"2026-01-31T12:00:00.000000Z\",\
@@ -201,7 +192,11 @@ pub(super) fn add(document: &mut Value) {
 fn add_kinds_of_proposals(document: &mut Value) {
     let examples: Map<String, Value> = serde_json::from_str(PROPOSALS).unwrap_or_default();
     let kinds = examples.into_iter().map(|(kind, example)| {
-        let question = json!({ "type": "object", "examples": [example] });
+        let question = if kind == "policy-change" {
+            json!({ "$ref": "#/components/schemas/PolicyDocument", "examples": [example] })
+        } else {
+            json!({ "type": "object", "examples": [example] })
+        };
         json!({ "type": "object", "required": [kind], "properties": { kind: question } })
     });
     let subject = document.pointer_mut("/components/schemas/OpenProposal/properties/subject");

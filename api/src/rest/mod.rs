@@ -4,6 +4,7 @@ pub mod authentication;
 mod body;
 mod controls;
 mod document;
+mod domain_schemas;
 mod enrolment;
 mod examples;
 mod generators;

@@ -134,6 +134,7 @@ impl Application {
 struct AnswerCheck {
     /// The subject, the check, the answer, a commitment to the evidence, and the compliance server's
     /// signature.
+    /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Object)]
     answered: Answered,
 }
@@ -157,6 +158,7 @@ impl Application {
 struct ReadList {
     /// The list, its file's date and SHA-256, the addresses that are new or gone, and the compliance server's
     /// signature.
+    /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Object)]
     read: ListRead,
 }
@@ -166,6 +168,7 @@ struct ReadList {
 #[serde(deny_unknown_fields)]
 struct RecordErasure {
     /// One of `erase`, `defer-erasure` and `destroy-key`, with the compliance server's signature.
+    /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Object)]
     done: subjects::Command,
 }
@@ -184,6 +187,7 @@ struct SetClientStatus {
     #[schema(value_type = Option<String>)]
     record: Option<Digest>,
     /// The compliance server's signature. Without it, you set the standing as a compliance officer.
+    /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Option<Object>)]
     signed: Option<Signed>,
 }

@@ -146,12 +146,14 @@ impl Application {
 }
 
 /// The file that `strongroom-signer backup` wrote.
+/// Send it unchanged. Its fields aren't described.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(transparent)]
 struct RecordBackup(BackedUp);
 
 /// The file that `strongroom-signer drill` wrote.
+/// Send it unchanged. Its fields aren't described.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(transparent)]

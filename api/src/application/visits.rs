@@ -56,6 +56,7 @@ const MAX_VISIT: usize = 1024 * 1024;
 
 /// The signed answers of an offline signer, or the texts of the QR codes that contain them:
 /// `{"codes":["UR:…"]}`.
+/// The signer writes the answers, so their fields aren't described.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[schema(value_type = Object)]
 #[serde(try_from = "Value")]

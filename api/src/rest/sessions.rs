@@ -60,6 +60,7 @@ pub(super) struct PasskeyQuestion {
     /// Send this back with the passkey, within five minutes.
     ceremony: String,
     /// The argument for the browser's function `navigator.credentials.get`.
+    /// WebAuthn defines its fields.
     #[schema(value_type = Object)]
     passkey: RequestChallengeResponse,
 }
@@ -70,6 +71,7 @@ pub(super) struct NewPasskeyQuestion {
     /// Send this back with the new passkey, within five minutes.
     pub(super) ceremony: String,
     /// The argument for the browser's function `navigator.credentials.create`.
+    /// WebAuthn defines its fields.
     #[schema(value_type = Object)]
     pub(super) passkey: CreationChallengeResponse,
 }
@@ -96,6 +98,7 @@ pub(super) struct Shown {
     /// `ceremony` of the answer before.
     ceremony: String,
     /// What the browser's function `navigator.credentials.get` returned.
+    /// WebAuthn defines its fields.
     #[schema(value_type = Object)]
     credential: PublicKeyCredential,
 }
@@ -107,6 +110,7 @@ pub(super) struct NewPasskey {
     /// `ceremony` of the answer before.
     pub(super) ceremony: String,
     /// What the browser's function `navigator.credentials.create` returned.
+    /// WebAuthn defines its fields.
     #[schema(value_type = Object)]
     pub(super) credential: RegisterPublicKeyCredential,
 }

@@ -79,6 +79,16 @@ impl Anvil {
         self.rpc(method, params).unwrap_or_else(|fault| panic!("{method} {shown}: {fault:?}"))
     }
 
+    /// Passes on a client's call, and returns the whole answer, as a proxy does.
+    pub fn forward(&self, call: &Value) -> Value {
+        let method = text(call.get("method").expect("a method"));
+        match self.rpc(&method, call.get("params").cloned().unwrap_or_default()) {
+            Ok(result) => json!({ "id": call.get("id"), "result": result }),
+            Err(RpcFault::Node(error)) => json!({ "id": call.get("id"), "error": error }),
+            Err(RpcFault::Transport(error)) => panic!("{error}"),
+        }
+    }
+
     /// One of the ten accounts.
     pub fn account(&self, index: usize) -> Address {
         let accounts = self.must("eth_accounts", json!([]));

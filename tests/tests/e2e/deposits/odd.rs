@@ -6,14 +6,12 @@
 
 use super::{CONFIRMATIONS, Custody, PAID_WEI, institution};
 use serde_json::{Value, json};
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
 use strongroom_chains::ethereum::Chain;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{Network, deposit::Deposit};
 use strongroom_node_clients::{Credentials, Endpoint, EthereumNode};
 use strongroom_store::ReadLog as _;
-use strongroom_tests::regtest::{Anvil, COIN, RpcFault};
+use strongroom_tests::regtest::{Anvil, COIN, serve_json};
 
 /// The proxy's answers to calls about each block.
 struct Oddities {
@@ -26,12 +24,7 @@ impl Oddities {
     fn answer(&mut self, call: &Value) -> Value {
         let method = call["method"].as_str().unwrap();
         let params = &call["params"];
-        let answer = self.node.rpc(method, params.clone());
-        let mut answer = match answer {
-            Ok(result) => json!({ "id": call["id"], "result": result }),
-            Err(RpcFault::Node(error)) => json!({ "id": call["id"], "error": error }),
-            Err(RpcFault::Transport(error)) => panic!("{error}"),
-        };
+        let mut answer = self.node.forward(call);
         let is_about = |height: &str| params[0] == height;
         match method {
             "eth_getBlockByNumber" if is_about("0x2") && params[1] == json!(true) => {
@@ -60,40 +53,12 @@ impl Oddities {
         }
         answer
     }
-
-    /// Answers one HTTP request. `None` if the client is gone.
-    fn serve(&mut self, stream: &TcpStream) -> Option<()> {
-        let mut reader = BufReader::new(stream);
-        let mut length = 0;
-        loop {
-            let mut line = String::new();
-            reader.read_line(&mut line).ok().filter(|read| *read > 0)?;
-            match line.trim().to_lowercase().strip_prefix("content-length: ") {
-                Some(number) => length = number.parse().ok()?,
-                None if line.trim().is_empty() => break,
-                None => {}
-            }
-        }
-        let mut body = vec![0; length];
-        reader.read_exact(&mut body).ok()?;
-        let answer = self.answer(&serde_json::from_slice(&body).ok()?).to_string();
-        let head =
-            format!("HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}", answer.len());
-        let mut writer = stream;
-        write!(writer, "{head}\r\n\r\n{answer}").ok()
-    }
 }
 
 /// Runs until the test's process ends.
 fn proxy(node: Anvil) -> ChainNodes {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).unwrap();
-    let url = format!("http://{}", listener.local_addr().unwrap());
-    std::thread::spawn(move || {
-        let mut oddities = Oddities { node, late: 3 };
-        for stream in listener.incoming().flatten() {
-            oddities.serve(&stream);
-        }
-    });
+    let mut oddities = Oddities { node, late: 3 };
+    let url = serve_json(move |call| oddities.answer(call));
     let endpoint = Endpoint::new(&url, Credentials::None).unwrap();
     let client = EthereumNode::new(endpoint, Chain::of(Network::ETHEREUM_DEV).unwrap()).unwrap();
     let mut nodes = ChainNodes::new();

@@ -84,6 +84,16 @@ impl AlarmBoard {
         alarms
     }
 
+    /// Opens an alarm for which no job can wait, because the program must end. If it ends like this after each restart,
+    /// webhooks hear of it once. The alarm closes when the program runs again.
+    pub async fn raise(&self, alarm: Alarm) -> Result<(), StepError> {
+        let mut alarms = self.stored().clone();
+        let (key, new_alarm) = with_key(alarm);
+        let open_alarm = alarms.entry(key).or_insert(new_alarm).clone();
+        self.store(&alarms).await?;
+        self.announce("opened", open_alarm.since, &open_alarm)
+    }
+
     /// Returns the alarms that the worker reports now, each with the time when it was first opened.
     fn current(&self) -> Alarms {
         let stored = self.stored();

@@ -2,16 +2,20 @@
 //! configuration.
 
 use std::{
+    collections::BTreeMap,
     fs,
     io::IsTerminal as _,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     num::NonZeroU32,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use ipnet::IpNet;
+use rustls::ClientConfig;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use strongroom_domain::{Network, PersonId, SignerId};
+use strongroom_node_clients::{ChainNode, Credentials, Endpoint, connect};
 use strongroom_secrets::LogOutput;
 use strongroom_store::LogLocation;
 
@@ -386,11 +390,62 @@ impl Config {
             webhook.below(base);
         }
         for node in &mut self.nodes {
-            node.cookie_file.iter_mut().for_each(resolve);
-            node.certificate_file.iter_mut().for_each(resolve);
-            node.password_file.iter_mut().for_each(resolve);
+            node.below(base);
         }
         self
+    }
+}
+
+#[derive(Debug, thiserror::Error)]
+#[error("[[nodes]] {network}: {reason}")]
+pub struct NodeConfigError {
+    pub network: Network,
+    pub reason: String,
+}
+
+impl NodeConfig {
+    /// Makes relative paths begin at `base`.
+    pub fn below(&mut self, base: &Path) {
+        let paths = [&mut self.cookie_file, &mut self.certificate_file, &mut self.password_file];
+        for path in paths.into_iter().flatten() {
+            *path = base.join(&*path);
+        }
+    }
+
+    /// Creates the clients of these nodes, without connecting yet. `pin` turns a `certificate_file` into the settings for
+    /// TLS.
+    pub fn clients(
+        configured: &[Self],
+        pin: impl Fn(&Path) -> Result<Arc<ClientConfig>, String>,
+    ) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>, NodeConfigError> {
+        let mut clients = BTreeMap::new();
+        for node in configured {
+            let network = node.network;
+            let refuse = |reason: String| NodeConfigError { network, reason };
+            let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
+            let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
+            if let Some(path) = &node.certificate_file {
+                endpoint = endpoint.with_tls(pin(path).map_err(refuse)?);
+            }
+            let client = connect(network, endpoint).map_err(|error| refuse(error.to_string()))?;
+            if clients.insert(network, client).is_some() {
+                let reason = "it is configured twice: configure one node for each network";
+                return Err(refuse(reason.to_owned()));
+            }
+        }
+        Ok(clients)
+    }
+
+    fn credentials(&self) -> Result<Credentials, String> {
+        match (&self.cookie_file, &self.user, &self.password_file) {
+            (None, None, None) => Ok(Credentials::None),
+            (Some(cookie), None, None) => Ok(Credentials::CookieFile(cookie.clone())),
+            (None, Some(user), Some(file)) => {
+                Ok(Credentials::PasswordFile { user: user.clone(), file: file.clone() })
+            }
+            _ => Err("set either cookie_file, or both user and password_file, or none of them"
+                .to_owned()),
+        }
     }
 }
 

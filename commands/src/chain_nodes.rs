@@ -25,11 +25,16 @@ pub struct ChainNodes {
     late_block_counts: BTreeMap<Network, tokio::sync::Mutex<u64>>,
     /// The contracts of tokens and items that were paid to us, and that nobody is credited with.
     ignored: Mutex<BTreeMap<Network, BTreeSet<Address>>>,
+    /// The heights of blocks in which observers have found deposits that the log lacks.
+    unread: Mutex<BTreeMap<Network, BTreeSet<u64>>>,
 }
 
 /// Ignored contracts that are remembered for each network. There is a limit because anybody can
 /// create more.
 const MAX_IGNORED: usize = 1_000;
+
+/// The most blocks of a network that wait to be read again. Observers repeat what is left out.
+const MAX_UNREAD: usize = 100;
 
 /// The number of blocks within which a transaction should confirm, for fee estimates.
 const FEE_TARGET_BLOCKS: u16 = 3;
@@ -139,6 +144,20 @@ impl ChainNodes {
     /// policy admitted, or items in which the client had no account.
     pub fn ignored(&self) -> BTreeMap<Network, BTreeSet<Address>> {
         self.ignored.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Lets the job `blocks` read a block again, because an observer has found a deposit in it that the log lacks.
+    pub fn read_again(&self, network: Network, height: u64) {
+        let mut unread = self.unread.lock().unwrap_or_else(PoisonError::into_inner);
+        let heights = unread.entry(network).or_default();
+        if heights.len() < MAX_UNREAD {
+            heights.insert(height);
+        }
+    }
+
+    /// Returns the next block that must be read again.
+    pub(crate) fn take_unread(&self, network: Network) -> Option<u64> {
+        self.unread.lock().unwrap_or_else(PoisonError::into_inner).get_mut(&network)?.pop_first()
     }
 
     fn tips(&self) -> MutexGuard<'_, BTreeMap<Network, SeenTip>> {

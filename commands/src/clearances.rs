@@ -1,4 +1,4 @@
-//! Goes on with transfers and deposits once compliance has answered: asks people to approve a cleared
+//! Goes on with transfers and deposits once compliance and observers have answered: asks people to approve a cleared
 //! transfer, credits a cleared deposit, and ends a transfer that compliance refuses. The domain
 //! decides what is cleared. It also raises an alarm before sanctions lists are too old to pay, and
 //! before clients must be reviewed.
@@ -7,20 +7,24 @@ use crate::{
     Bus, Request,
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
-use std::fmt;
+use std::{fmt, time::Duration};
 use strongroom_domain::{
-    Actor, ClearanceStatus, Command, DepositId, State, Stream, TransferId,
+    Actor, ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
     charter::Role,
+    check_deposit_observed,
     clearance::{About, Check, Clearance, Party},
     clearance_status,
     deposit::Deposit,
     objection,
+    observation::ChainFact,
     policy::ListRules,
     transfer::Transfer,
 };
 
 /// How long before a client's review people are reminded: 30 days.
 const REMINDER_S: u64 = 30 * 86_400;
+/// People are called if something waits for observers for this long.
+pub(crate) const OBSERVERS_ALARM_DELAY: Duration = Duration::from_hours(1);
 
 /// The job. Its items are the transfers that no signer knows yet, the deposits that wait for
 /// compliance, the sanctions lists together, and all reviews of clients.
@@ -75,6 +79,13 @@ impl Job for Clearances {
                     None => Vec::new(),
                 }
             }
+            Wakeup::Entry(Stream::Reconciliation) => self.0.read(|state| {
+                let deposit = |fact| {
+                    let ChainFact::Deposit(id) = fact else { return None };
+                    Some(Checked::Deposit(id))
+                };
+                state.reconciliation.observations.facts().filter_map(deposit).collect()
+            }),
             // Another policy can demand other checks, and a list can name another destination.
             Wakeup::Entry(Stream::Charter | Stream::Lists) => self.items(),
             Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
@@ -143,6 +154,10 @@ impl Clearances {
             Some(_) | None => None,
         });
         let Some(confirmations) = confirmations else { return Ok(Next::Done) };
+        // Observers come first, so that nobody is called about a deposit that may not exist.
+        if let Err(refusal) = self.0.read(|state| check_deposit_observed(state, deposit)) {
+            return Ok(Next::Wait(wait_for_observers(refusal)));
+        }
         let now = self.0.now();
         match self.0.read(|state| clearance_status(state, &About::Deposit(deposit), now))? {
             ClearanceStatus::Clear => {
@@ -187,6 +202,14 @@ impl Clearances {
         self.0.execute(Request::new(command, Actor::Saga)).await?;
         Ok(Next::Continue)
     }
+}
+
+/// Waits for observers. After an hour, an alarm asks compliance officers to stand in for them.
+pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
+    let action = "ask the observers' operators why they don't agree, or look at the chain yourselves and \
+                  propose `confirm-on-chain`";
+    let wait = Wait::new(refusal.reason).alarm(Role::Compliance, action);
+    wait.delayed(OBSERVERS_ALARM_DELAY).shared("observers")
 }
 
 /// Raises an alarm if only compliance officers can end the wait. A hit on a sanctions list raises none,

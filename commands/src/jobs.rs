@@ -4,8 +4,9 @@
 use crate::{Bus, CommandError, checkpoints::Uncovered, signers::OrderError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::time::Duration;
-use strongroom_domain::Timestamp;
+use strongroom_domain::{State, Timestamp};
 use strongroom_job_worker::{Log, StepError, Wake};
+use strongroom_node_clients::ReadState;
 use strongroom_store::{Position, ReadError, Subscription};
 use tokio::time::{sleep, timeout};
 
@@ -63,6 +64,12 @@ async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
                 Err(error) => return error.to_string(),
             }
         }
+    }
+}
+
+impl ReadState for Bus {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.read(read)
     }
 }
 

@@ -5,8 +5,9 @@
 
 use crate::{
     Request,
+    clearances::OBSERVERS_ALARM_DELAY,
     proof::{Proofs, Stop, wait},
-    reconciliation::{self, COPY_BATCH, Compared, LastComparison},
+    reconciliation::{self, Compared, LastComparison},
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
 use futures::future::join_all;
@@ -18,11 +19,14 @@ use strongroom_chains::Sender;
 use strongroom_domain::{
     Actor, AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
     charter::Role,
+    missing_observers,
+    observation::ChainFact,
     protocol::Work,
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
     statement,
 };
 use strongroom_ledger::reserves::{EpochFacts, TreeError};
+use strongroom_node_clients::COPY_BATCH;
 use strongroom_store::tree_head;
 use tokio::{
     sync::mpsc,
@@ -37,6 +41,8 @@ const MAX_PARALLEL_KEYS: usize = 4;
 const MAX_BALANCES_PER_ENTRY: usize = 4_000;
 /// How often the job checks whether a chain has been compared.
 const COMPARISON_CHECK_INTERVAL: Duration = Duration::from_secs(5);
+/// How often the job checks whether observers have agreed. Their entries don't wake it, because most are about deposits.
+const OBSERVERS_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How often the job tries to open an epoch again after a refusal.
 const OPENING_RETRY_INTERVAL: Duration = Duration::from_hours(1);
 /// How long to wait before keys that have not signed are asked again.
@@ -79,6 +85,8 @@ enum Stage {
         epoch: u32,
         /// Networks whose wallets have not been compared with the chain.
         uncounted: BTreeSet<Network>,
+        /// The number of wallets that observers must still see.
+        unobserved: usize,
         /// Other wallets, whose keys have not signed.
         unsigned: Vec<WalletId>,
     },
@@ -96,15 +104,18 @@ impl Stage {
             return Self::Owed { epoch, position: open.position };
         }
         let mut uncounted = BTreeSet::new();
+        let mut unobserved = 0_usize;
         let mut unsigned = Vec::new();
         for (wallet, reserve) in &open.wallets {
             if reserve.block.is_none() {
                 uncounted.insert(reserve.network);
+            } else if missing_observers(state, ChainFact::Reserve { epoch, wallet: *wallet }) > 0 {
+                unobserved = unobserved.saturating_add(1);
             } else if !reserve.is_proven() {
                 unsigned.push(*wallet);
             }
         }
-        Self::Committed { epoch, uncounted, unsigned }
+        Self::Committed { epoch, uncounted, unobserved, unsigned }
     }
 }
 
@@ -144,10 +155,19 @@ impl Job for Epochs {
                 opened => opened,
             },
             Stage::Owed { epoch, position } => self.commit(epoch, position.get()).await,
-            Stage::Committed { epoch, uncounted, unsigned } => {
+            Stage::Committed { epoch, uncounted, unobserved, unsigned } => {
                 if self.count(epoch, &uncounted).await? {
                     *progress = SigningProgress::default();
                     return Ok(Next::Continue);
+                }
+                if unsigned.is_empty() && uncounted.is_empty() && unobserved > 0 {
+                    let reason = format!("observers must see what {unobserved} wallets hold");
+                    let action =
+                        "ask the observers' operators why, or seal the epoch without these wallets";
+                    let wait = self.wait(reason, OBSERVERS_CHECK_INTERVAL);
+                    return Ok(Next::Wait(
+                        wait.alarm(Role::Officer, action).delayed(OBSERVERS_ALARM_DELAY),
+                    ));
                 }
                 if unsigned.is_empty() {
                     return Ok(self.wait_for_others(&uncounted));

@@ -28,6 +28,8 @@ pub(crate) enum ClosedItem {
         /// The network and height of its block. `None` if no block has the transaction.
         block: Option<(Network, u64)>,
     },
+    /// A transaction that pays an address of ours, by the id that it has as a deposit.
+    OwnPayment(DepositId),
     /// A paid invoice, by its id.
     PaymentRequest(String),
 }
@@ -81,7 +83,9 @@ impl ClosedItems {
                 self.last_proposal = self.last_proposal.max(Some(*id));
                 self.proposals = self.proposals.saturating_add(1);
             }
-            ClosedItem::Deposit { .. } | ClosedItem::PaymentRequest(_) => {}
+            ClosedItem::Deposit { .. }
+            | ClosedItem::OwnPayment(_)
+            | ClosedItem::PaymentRequest(_) => {}
         }
         item
     }

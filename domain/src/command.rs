@@ -16,6 +16,7 @@ use crate::{
     },
     labels::Labelled,
     lists,
+    observation::Observation,
     policy::{Label, Policy},
     price,
     proposal::Subject,
@@ -266,6 +267,8 @@ pub enum Command {
     FindDifference(DifferenceFound),
     /// Records what a person found out about a difference.
     ResolveDifference(DifferenceResolved),
+    /// Records that an observer's own nodes show the same as the log.
+    Observe(Observation),
 
     // Proofs of reserves.
     /// Opens a proof of reserves, because the policy's schedule says so.

@@ -208,6 +208,10 @@ rules! {
     DestinationListed = "destination-listed",
     /// No such difference is open, or somebody else must resolve it.
     DifferenceState = "difference-state",
+    /// The observer did not sign what the log says now, or nothing waits for it.
+    ObservationInvalid = "observation-invalid",
+    /// Fewer observers have seen it on its chain than the policy demands.
+    ObserversMissing = "observers-missing",
     /// No such proof of reserves is open, or its state doesn't allow this.
     ReservesState = "reserves-state",
     /// Another wallet or signer has the label, or only a quorum can change it.

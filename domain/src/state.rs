@@ -5,10 +5,10 @@
 //! transfers. What is over is forgotten after about a week (`closed.rs`).
 
 use crate::{
-    AccountId, Aggregate as _, Amount, Asset, Budget, Cancellations, ClearanceId, ClientId,
-    Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network, PaymentRequest,
-    PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream, Timestamp, Tokens,
-    TransferId, WalletId,
+    AccountId, Address, Aggregate as _, Amount, Asset, Budget, Cancellations, ClearanceId,
+    ClientId, Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network,
+    PaymentRequest, PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream,
+    Timestamp, Tokens, TransferId, WalletId,
     account::{Account, AccountEvent, ClaimTotals},
     charter::Charter,
     clearance::{About, Clearance},
@@ -20,6 +20,7 @@ use crate::{
     key::Key,
     labels::Labels,
     lists::Lists,
+    observation::ChainFact,
     price::Prices,
     proposal::{Opened, Proposal, ProposalEvent, Subject},
     reconciliation::Reconciliation,
@@ -88,6 +89,8 @@ pub struct State {
     /// The ids that the transactions of internal moves would have as deposits, so that none is
     /// credited. They stay for a week after their transfer, and until a deposit is in a higher block.
     pub moved: BTreeSet<DepositId>,
+    /// The same ids for transactions that pay an address of ours, and aren't internal moves. They stay for a week.
+    pub(crate) own_payments: BTreeSet<DepositId>,
     /// What the sweeps of each rotated wallet were authorised to cost.
     pub budgets: BTreeMap<WalletId, Budget>,
     /// What upkeep was authorised to cost on each network, on the last day that had any.
@@ -173,6 +176,9 @@ impl State {
                     self.closed.keep(id, network, height);
                 }
                 ClosedItem::Deposit { id, block: None } => self.forget_deposit(id),
+                ClosedItem::OwnPayment(id) => {
+                    self.own_payments.remove(&id);
+                }
                 ClosedItem::PaymentRequest(id) => {
                     self.payment_requests.remove(&id);
                 }
@@ -204,6 +210,11 @@ impl State {
         )
     }
 
+    /// Whether the log has the deposit in a block.
+    pub fn has_deposit_in_block(&self, id: DepositId) -> bool {
+        self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reorganised(_)))
+    }
+
     /// Returns `true` if the deposit is unknown, but may have been credited and forgotten, or be a forgotten internal move.
     pub fn may_have_forgotten(&self, id: DepositId, network: Network, height: u64) -> bool {
         !self.deposits.contains_key(&id) && self.closed.may_include_deposit(network, height)
@@ -212,7 +223,10 @@ impl State {
     /// Applies an event of an entry with this date.
     pub fn apply(&mut self, stream: Stream, event: &Event, time: Timestamp) -> Result<(), Corrupt> {
         match (stream, event) {
-            (Stream::Charter, Event::Charter(event)) => self.charter.evolve(event, time),
+            (Stream::Charter, Event::Charter(event)) => {
+                self.reconciliation.observations.forget_all();
+                self.charter.evolve(event, time)
+            }
             (Stream::Proposal(id), Event::Proposal(event)) => self.apply_proposal(id, event, time),
             (Stream::Account(id), Event::Account(event)) => self.apply_account(id, event, time),
             (Stream::Wallet(id), Event::Wallet(event)) => {
@@ -247,6 +261,9 @@ impl State {
                     let tokens = self.tokens();
                     self.reserves.record_opening(self.head.position, &self.wallets, tokens);
                 }
+                if self.reserves.open().is_none() {
+                    self.reconciliation.observations.forget_reserves();
+                }
                 Ok(())
             }
             (_, event) => {
@@ -271,6 +288,13 @@ impl State {
     /// The network of a wallet. `None` if there is no such wallet.
     pub fn network_of(&self, wallet: WalletId) -> Option<Network> {
         Some(self.wallets.get(&wallet)?.holding().ok()?.network)
+    }
+
+    /// Whether one of our wallets on this network has the address.
+    pub(crate) fn is_own_address(&self, network: Network, address: &Address) -> bool {
+        let mut holdings = self.wallets.values().filter_map(|wallet| wallet.holding().ok());
+        holdings
+            .any(|holding| holding.network == network && holding.addresses.contains_key(address))
     }
 
     /// The longest time in seconds for which people may be asked about a transfer from this wallet.
@@ -352,6 +376,11 @@ impl State {
         time: Timestamp,
     ) -> Result<(), Corrupt> {
         let deposit = self.deposits.entry(id).or_default();
+        if let (Deposit::Credited(seen), DepositEvent::Reorganised(_)) = (&*deposit, event)
+            && self.reserves.open().is_some()
+        {
+            self.reconciliation.observations.note_reorganised(seen.wallet);
+        }
         deposit.evolve(event, time)?;
         let is_waiting = matches!(deposit, Deposit::Confirming(_) | Deposit::Checking { .. });
         let awaiting_wallet = deposit.seen().filter(|_| is_waiting).map(|seen| seen.wallet);
@@ -360,10 +389,11 @@ impl State {
         } else {
             self.checked_deposits.remove(&id);
         }
-        // The answers of compliance are used up. If a reorganisation moves the deposit to another block, it must be
+        // The answers of compliance and observers are used up. If a reorganisation moves the deposit to another block, it must be
         // cleared again.
         if matches!(deposit, Deposit::Credited(_) | Deposit::Reorganised(_)) {
             self.clearances.remove(&About::Deposit(id).id());
+            self.reconciliation.observations.forget(ChainFact::Deposit(id));
         }
         let confirmations = match event {
             DepositEvent::Credited(credited) => Some(credited.confirmations),
@@ -485,7 +515,22 @@ impl State {
         let request_before = transfer.request().cloned();
         // This comes before the event, because a transfer that is over has no current attempts.
         self.cancellations.note(transfer, event, &self.wallets);
+        let fact_before = ChainFact::of_transfer(transfer);
         transfer.evolve(event, time)?;
+        // Observers have said nothing about a later attempt, or another block.
+        let observations = &mut self.reconciliation.observations;
+        if let Some(fact) = fact_before.filter(|_| fact_before != ChainFact::of_transfer(transfer))
+        {
+            observations.forget(fact);
+        }
+        if let (TransferEvent::Reorganised(_), Some(request)) = (event, transfer.request())
+            && self.reserves.open().is_some()
+        {
+            let receiver = request.internal.as_ref().map(|internal| internal.to);
+            for wallet in receiver.into_iter().chain([request.intent.wallet]) {
+                observations.note_reorganised(wallet);
+            }
+        }
         // A new transfer has its request only after the event, and one that ends only before it.
         let request = request_before.or_else(|| transfer.request().cloned());
         if let Some(request) = &request {
@@ -494,6 +539,7 @@ impl State {
                 self.record_spent(id, request);
             }
             self.count_internal_move(id, request, event, time);
+            self.note_own_payment(request, event, time);
         }
         self.index_transfer(id, request.as_ref());
         self.count_usage(id, event, time);
@@ -536,6 +582,25 @@ impl State {
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
         {
             self.moved.insert(DepositId::of(intent.network(), transaction));
+        }
+    }
+
+    /// Remembers a transaction by which a client pays an address of ours, because its deposit comes from our own wallet.
+    fn note_own_payment(
+        &mut self,
+        request: &TransferRequest,
+        event: &TransferEvent,
+        time: Timestamp,
+    ) {
+        let network = request.intent.network();
+        if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
+        | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
+            && request.internal.is_none()
+            && self.is_own_address(network, &request.intent.destination)
+        {
+            let id = DepositId::of(network, transaction);
+            self.own_payments.insert(id);
+            self.closed.add(ClosedItem::OwnPayment(id), time);
         }
     }
 

@@ -67,6 +67,44 @@ pub struct EpochProof {
     pub blocks: BTreeMap<Network, (u64, u64)>,
     /// Wallets that had less on the blockchain than in the log.
     pub on_their_way: Vec<WalletGap>,
+    /// The wallets that observers had seen when their keys signed, and how many observers the policy demanded for each.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub observers: BTreeMap<WalletId, u8>,
+}
+
+/// The parts of an [`EpochProof`] that depend on the state at the time of an entry.
+#[derive(Default)]
+struct WalletFindings {
+    on_their_way: Vec<WalletGap>,
+    observers: BTreeMap<WalletId, u8>,
+}
+
+impl WalletFindings {
+    /// Notes what an entry says about the wallets of this epoch. `state` is the one after the entry.
+    fn note(&mut self, state: &State, recorded: &Recorded, epoch: u32) {
+        for (_, event) in &recorded.events {
+            if let Event::Reserves(ReservesEvent::Counted(counted)) = event
+                && counted.epoch == epoch
+            {
+                self.on_their_way.extend(find_gaps(state, counted));
+            }
+            if let Event::Reserves(ReservesEvent::Proven(proven)) = event
+                && let Some(count) = demanded_observers(state, epoch, proven.wallet)
+            {
+                self.observers.insert(proven.wallet, count);
+            }
+        }
+    }
+}
+
+/// Returns how many observers the policy demands for a wallet, because the rules accept its key's signature only after
+/// so many have seen what it holds. `None` if it demands none, or if another epoch is open.
+fn demanded_observers(state: &State, epoch: u32, wallet: WalletId) -> Option<u8> {
+    let policy = &state.charter.in_force().ok()?.policy;
+    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let assets = &state.reserves.current(epoch).ok()?.wallets.get(&wallet)?.assets;
+    let counts = assets.iter().map(|held| policy.observers_of_wallet(wallet, holding, held.asset));
+    counts.max().filter(|count| *count > 0)
 }
 
 /// A wallet that had less of an asset on the blockchain than in the log.
@@ -81,7 +119,8 @@ pub struct WalletGap {
     pub block: u64,
     /// Transfers and deposits in the log that explain the difference.
     pub items: Vec<ReconcilingItem>,
-    /// The part of the difference that the log doesn't explain.
+    /// The part of the difference that the log doesn't explain. Auditors needn't ask about it if observers have seen the
+    /// wallet ([`EpochProof::observers`]).
     pub unexplained: Amount,
 }
 
@@ -216,7 +255,7 @@ pub fn reserves(
     let mut owed = EpochClaims::default();
     let mut sealed = None;
     let mut hidden = None;
-    let mut on_their_way = Vec::new();
+    let mut findings = WalletFindings::default();
     // The walk ends before the entry with the seal, so that `check_seal` can decide it again.
     let is_seal = |recorded: &Recorded| {
         for (_, event) in &recorded.events {
@@ -237,13 +276,7 @@ pub fn reserves(
     walk(source, &mut verifier, is_seal, |checked| {
         progress(checked.recorded.head.position.get());
         owed.note(checked.verifier.state(), checked.recorded);
-        for (_, event) in &checked.recorded.events {
-            if let Event::Reserves(ReservesEvent::Counted(counted)) = event
-                && counted.epoch == number
-            {
-                on_their_way.extend(find_gaps(checked.verifier.state(), counted));
-            }
-        }
+        findings.note(checked.verifier.state(), checked.recorded, number);
         Ok(())
     })?;
     let state = verifier.state();
@@ -280,7 +313,8 @@ pub fn reserves(
         hidden,
         trees_derived: auditor_data.secret.is_some(),
         blocks: blocks(open),
-        on_their_way,
+        on_their_way: findings.on_their_way,
+        observers: findings.observers,
     })
 }
 

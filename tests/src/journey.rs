@@ -664,9 +664,8 @@ impl Deployment {
 
     /// Restarts the server, which then compares the log with the chains every second.
     pub fn reconcile(&mut self) {
-        self.server.stop();
         self.server.reconcile(&self.desk.institution.officer.id);
-        self.server.start();
+        self.restart_server(|_| ());
     }
 
     /// Checks that the server finds no difference between the log and a network's chain.

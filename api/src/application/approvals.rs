@@ -20,7 +20,7 @@ use super::{
     views,
 };
 use crate::{
-    authorisation::{Load, Permission},
+    authorisation::{Load, NAME_READERS, Permission},
     names::{self, Names},
 };
 
@@ -86,7 +86,7 @@ fn about_people() -> Vec<Operation> {
             "Returns all people and machines that may do something here, and the log's witnesses.",
             "",
         )
-        .roles(&Role::ALL)
+        .roles(NAME_READERS)
         .answers(200, "Everybody."),
     ]
 }

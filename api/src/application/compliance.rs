@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::check_ownership;
-use strongroom_commands::reconciliation::LastComparison;
+use strongroom_commands::{deposits::Blocks, reconciliation::LastComparison, worker::Job as _};
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, State,
     charter::{Role, Signed},
@@ -23,6 +23,7 @@ use utoipa::ToSchema;
 use super::{
     Application, Call, Failure, Operation,
     freezes::StatedReason,
+    observers::observer_statuses,
     operation::{get, post},
     views,
 };
@@ -88,8 +89,10 @@ fn about_prices_and_differences() -> Vec<Operation> {
         })
         .says(
             "Says when the server last compared its log with the blockchains and its reports.",
-            "`GET /api/v1/differences` returns what differed.",
+            "It also lists the observers, and blocks that the server can't read. \
+             `GET /api/v1/differences` returns what differed.",
         )
+        .pages(&["/compliance/observers"])
         .answers(200, "The last comparisons."),
         post(
             "resolve-difference",
@@ -229,7 +232,7 @@ impl Application {
 impl Application {
     /// Returns the time of each last comparison between the log and other records, and the contracts of tokens that were
     /// paid to us although no client could be credited with them.
-    fn reconciliation_status(&self) -> views::ReconciliationStatus {
+    pub fn reconciliation_status(&self) -> views::ReconciliationStatus {
         let last_comparison = self.0.parts.last_comparison.as_ref();
         let times = last_comparison.map(LastComparison::times).unwrap_or_default();
         let comparisons = times.into_iter().map(|(item, compared_at)| {
@@ -252,10 +255,18 @@ impl Application {
             network: network.to_string(),
             contract: contract.to_string(),
         });
+        // The job raises an alarm if it has skipped blocks, or if the node has another chain.
+        let unread_blocks = self.0.parts.nodes.networks().into_iter().filter_map(|network| {
+            let waiting = self.worker().waiting(Blocks::NAME, network);
+            let reason = waiting.filter(|waiting| waiting.alarm.is_some())?.reason;
+            Some(views::UnreadBlocks { network: network.to_string(), reason })
+        });
         views::ReconciliationStatus {
             running: last_comparison.is_some(),
             comparisons: comparisons.collect(),
             ignored_tokens: ignored_tokens.collect(),
+            observers: self.bus().read(observer_statuses),
+            unread_blocks: unread_blocks.collect(),
         }
     }
 

@@ -241,7 +241,7 @@ const DEPOSIT_WAITING: Added = Added {
     column: Column::text(
         "waiting",
         "required checks wait for the client (ownership)",
-        "Whom the deposit waits for while compliance checks it.",
+        "Whom the deposit waits for while observers or compliance check it.",
     )
     .optional(),
     read: |application, row| waiting(application, &[Clearances::NAME], row, "deposit"),

@@ -19,6 +19,7 @@ use super::{
     reads::Paging,
     views,
 };
+use crate::authorisation::LOG_READERS;
 
 /// The longest time for which a caller can wait for new entries. It is less than the time limit of a request.
 const MAX_WAIT_S: u64 = 20;
@@ -39,6 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "To follow the log, send `cursor` of each answer as `after` of the next request. Then \
              you get each entry once, and miss none.",
         )
+        .roles(LOG_READERS)
         .answers(200, "Some entries."),
         get("read-log-head", "/api/v1/log/head", |application, _| async move {
             Ok(application.log_head())

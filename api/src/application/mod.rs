@@ -13,6 +13,7 @@ mod keys;
 mod labels;
 mod log;
 mod metrics;
+mod observers;
 mod once;
 mod operation;
 mod proposals;
@@ -75,6 +76,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         labels::operations(),
         log::operations(),
         metrics::operations(),
+        observers::operations(),
         reads::operations(),
         reserves::operations(),
         search::operations(),

@@ -5,8 +5,9 @@ use serde_json::json;
 use strongroom_chains::parse_address;
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
-    AccountId, Command, DepositId, Network, ProposalId, Refusal, Rule, State,
+    AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, Rule, State,
     deposit::Deposit,
+    fact_content,
     policy::Policy,
     proposal::{ProposalKind, Subject},
 };
@@ -54,6 +55,7 @@ pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
 struct OpenProposal {
     /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
     /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `fee_cap`.
+    /// The server also fills in the `content` of `confirm-on-chain`.
     #[schema(value_type = Object)]
     subject: Subject,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.
@@ -107,6 +109,13 @@ impl Application {
         if let Subject::Withhold(withhold) = &mut subject {
             let address = parse_address(self.network_of(withhold.deposit)?, withhold.to.as_str());
             withhold.to = address.map_err(|error| Failure::Address(format!("to: {error}")))?;
+        }
+        if let Subject::ConfirmOnChain(confirmation) = &mut subject
+            && confirmation.content == Digest::ZERO
+        {
+            // The rules refuse a fact that the log doesn't have.
+            let content = self.bus().read(|state| fact_content(state, confirmation.fact));
+            confirmation.content = content.unwrap_or_default();
         }
         if let Subject::Rotate(rotation) = &mut subject
             && rotation.fee_total.is_zero()

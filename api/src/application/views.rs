@@ -272,6 +272,11 @@ answers! {
         /// When the compliance server did it.
         done_at: String,
     }
+    /// The observation that was accepted.
+    ObservationRecorded {
+        /// When the observer signed it.
+        signed_at: String,
+    }
     /// The difference that was explained.
     DifferenceResolved {
         /// The difference's id.
@@ -471,6 +476,31 @@ views! {
         /// the client has no account, since the server started. Nobody is credited, and most are advertising or
         /// fraud.
         ignored_tokens: Vec<IgnoredToken>,
+        /// The machines that compare the log with chain nodes of their own.
+        observers: Vec<ObserverStatus>,
+        /// The networks of which the server can't read some blocks, so that deposits can be missing.
+        unread_blocks: Vec<UnreadBlocks>,
+    }
+    /// A machine with the role observer.
+    ObserverStatus {
+        /// The machine's id.
+        machine: String,
+        /// The date of its newest entry in the log. An observer writes none while nothing waits for it.
+        last_entry_at: Option<String>,
+    }
+    /// Blocks that the server can't read.
+    UnreadBlocks {
+        /// The blockchain on which the blocks are.
+        network: String,
+        /// How many blocks they are and where they begin, or what is wrong with the node.
+        reason: String,
+    }
+    /// The block that the server will read again.
+    BlockQueued {
+        /// The blockchain on which the block is.
+        network: String,
+        /// The block's height.
+        height: u64,
     }
     /// A token that is ignored.
     IgnoredToken {

@@ -25,6 +25,32 @@ pub const READERS: &[Role] = &[
     Role::Regulator,
 ];
 
+/// Everybody who may follow the log: the [`READERS`], and observers.
+pub const LOG_READERS: &[Role] = &[
+    Role::Viewer,
+    Role::Initiator,
+    Role::Approver,
+    Role::Officer,
+    Role::KeyCustodian,
+    Role::Compliance,
+    Role::Auditor,
+    Role::Regulator,
+    Role::Observer,
+];
+
+/// Everybody who may read the names of people. Observers may not, because other companies run them.
+pub const NAME_READERS: &[Role] = &[
+    Role::Viewer,
+    Role::Initiator,
+    Role::Approver,
+    Role::Officer,
+    Role::KeyCustodian,
+    Role::Compliance,
+    Role::Auditor,
+    Role::Regulator,
+    Role::Administrator,
+];
+
 /// Everybody who may see alarms, because an alarm names the role that can end it. Regulators can end none.
 pub const OPERATORS: &[Role] = &[
     Role::Viewer,

@@ -179,7 +179,7 @@ impl Endpoint {
 
 impl WebhookConfig {
     /// A relative path begins at `base`.
-    pub(crate) fn below(&mut self, base: &Path) {
+    pub fn below(&mut self, base: &Path) {
         self.secret_file = base.join(&self.secret_file);
     }
 }

@@ -56,6 +56,13 @@ impl Webhooks {
         worker.start(OutboxWriter::new(self.clone(), bus.clone(), reports.clone()));
     }
 
+    /// Starts only the job that empties the outbox, for a program that sends no events of the log. It has no standby that
+    /// could have delivered something.
+    pub fn start_without_events(&self, worker: &mut Worker) {
+        self.ready().extend(self.0.endpoints.iter().map(|endpoint| endpoint.name().to_owned()));
+        self.start_deliveries(worker);
+    }
+
     fn start_deliveries(&self, worker: &mut Worker) {
         let job = Deliveries::new(self.clone(), worker.handle());
         // The job is started only once.

@@ -139,10 +139,7 @@ fn header<'a>(came: &'a Came, name: &str) -> &'a str {
 async fn start(webhooks: &Webhooks) -> Worker {
     let log = Arc::new(MemoryLog::default());
     let mut worker = Worker::new(&Bus::open(log, crate::clock::now).await.unwrap());
-    for endpoint in webhooks.endpoints() {
-        webhooks.ready().insert(endpoint.name().to_owned());
-    }
-    webhooks.start_deliveries(&mut worker);
+    webhooks.start_without_events(&mut worker);
     worker
 }
 

@@ -23,7 +23,6 @@
 //! - Payments in blocks below the configured birth height.
 //! - Blocks that a lying node hides. The node's client only notices another chain.
 
-mod address_index;
 mod cursor;
 mod recent;
 mod skipped;
@@ -34,7 +33,6 @@ mod trail;
 pub use cursor::{Cursor, CursorFolder, Cursors};
 
 use self::{
-    address_index::AddressIndex,
     recent::{RecentDeposits, confirmed_payments, is_settled, seen_on_chain, settled_after},
     skipped::{MAX_SKIPPED, Skipped},
     trail::Trail,
@@ -46,12 +44,13 @@ use crate::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Address, Command, DepositId, Network, State, can_credit,
+    Actor, Command, DepositId, Network, State, TransferId, can_credit,
     charter::Role,
-    credited_account,
     deposit::{BlockRef, Deposit, DepositSeen},
+    missing_observers,
+    observation::ChainFact,
 };
-use strongroom_node_clients::{Arrival, Block, ChainNode, NodeError};
+use strongroom_node_clients::{AddressIndex, Arrival, Block, ChainNode, NodeError};
 use tokio::time::Instant;
 use uuid::Uuid;
 
@@ -138,18 +137,24 @@ struct Reader<'a> {
     node: &'a dyn ChainNode,
 }
 
+/// Whether a payment at this place needs no entry: the log has it in a block, may have forgotten it, or moved it itself.
+fn is_recorded(state: &State, network: Network, place: &str, height: u64) -> bool {
+    let id = DepositId::of(network, place);
+    state.has_deposit_in_block(id)
+        || state.moved.contains(&DepositId::of(network, DepositSeen::transaction(place)))
+        || state.may_have_forgotten(id, network, height)
+}
+
 /// Whether an open difference may include a new deposit of this block. Until people have decided about it, the domain
 /// refuses that deposit, so the block must be read again.
 fn is_disputed(state: &State, network: Network, block: &Block, index: &AddressIndex) -> bool {
-    let may_be_included = |Arrival { to, asset, place, .. }: &Arrival| {
-        let is_recorded = state.deposits.contains_key(&DepositId::of(network, place))
-            || state.moved.contains(&DepositId::of(network, DepositSeen::transaction(place)))
-            || state.may_have_forgotten(DepositId::of(network, place), network, block.at.height);
-        let must_wait_for_decision =
-            |wallet| state.reconciliation.must_wait_for_decision(wallet, *asset, block.at.height);
-        !is_recorded && index.owner(to).is_some_and(|owner| must_wait_for_decision(owner.wallet))
+    let may_be_included = |DepositSeen { wallet, asset, place, .. }: DepositSeen| {
+        !is_recorded(state, network, &place, block.at.height)
+            && state.reconciliation.must_wait_for_decision(wallet, asset, block.at.height)
     };
-    !network.funds().has_utxos() && block.arrivals.iter().any(may_be_included)
+    let mut deposits =
+        block.arrivals.iter().filter_map(|arrival| index.deposit(state, arrival, &block.at));
+    !network.funds().has_utxos() && deposits.any(may_be_included)
 }
 
 /// The alarm about skipped blocks, if there are any.
@@ -185,6 +190,12 @@ impl Reader<'_> {
             None => memory.insert(self.restore_memory().await),
         };
         if let Some(height) = memory.skipped.due(bus.now()) {
+            self.read_skipped(memory, height).await?;
+        }
+        // An observer has found a deposit in this block that the log lacks. Later blocks are read anyway.
+        if let Some(height) =
+            nodes.take_unread(self.network).filter(|height| *height < memory.trail.next())
+        {
             self.read_skipped(memory, height).await?;
         }
         let is_finished = memory.finished_tip.as_ref() == Some(&tip);
@@ -286,14 +297,21 @@ impl Reader<'_> {
         });
         let mut commands = Vec::new();
         for (height, transfers) in payments.range(..=tip.height) {
-            let hash = self.node.block_hash(*height).await?.ok_or_else(chain_changed)?;
             let is_settled = is_settled(*height, tip.height, depth);
+            let is_observed = |transfer: TransferId| {
+                self.bus().read(|state| missing_observers(state, ChainFact::Paid(transfer)) == 0)
+            };
+            // While observers are away, many old payments wait for them. The node isn't asked about each again.
+            if is_settled && !transfers.iter().any(|(transfer, _)| is_observed(*transfer)) {
+                continue;
+            }
+            let hash = self.node.block_hash(*height).await?.ok_or_else(chain_changed)?;
             for (transfer, block) in transfers {
                 let transfer = *transfer;
                 if *block != hash {
                     tracing::warn!(network = %self.network, %transfer, "a reorganisation undid it");
                     commands.push((transfer.0, Command::ReorganiseTransfer { transfer }));
-                } else if is_settled {
+                } else if is_settled && is_observed(transfer) {
                     commands.push((transfer.0, Command::SettleTransfer { transfer }));
                 }
             }
@@ -370,6 +388,13 @@ impl Reader<'_> {
         self.bus().read(|state| is_disputed(state, self.network, block, index))
     }
 
+    fn has_new_deposits(&self, block: &Block) -> bool {
+        let mut places = block.arrivals.iter().map(|arrival| &arrival.place);
+        self.bus().read(|state| {
+            places.any(|place| !is_recorded(state, self.network, place, block.at.height))
+        })
+    }
+
     /// Records what a block pays to us, and watches these deposits for reorganisations.
     async fn record_block(&self, memory: &mut ChainMemory, block: &Block) -> Result<(), StepError> {
         self.blocks.nodes.ignore(self.network, &block.ignored);
@@ -416,36 +441,32 @@ impl Reader<'_> {
                     memory.skipped.dispute(height, self.bus().now());
                     return Ok(());
                 }
-                if let Some(count) = late.as_deref_mut() {
-                    *count = count.saturating_add(1);
+                // Otherwise an observer could stop all comparisons, by reporting the same block again and again.
+                if self.has_new_deposits(&block) {
+                    if let Some(count) = late.as_deref_mut() {
+                        *count = count.saturating_add(1);
+                    }
+                    // No comparison begins before this step has also credited the deposits.
+                    nodes.forget_tip(self.network);
                 }
-                // No comparison begins before this step has also credited the deposits.
-                nodes.forget_tip(self.network);
                 self.record_block(memory, &block).await?;
                 self.save_cursor(memory);
                 // Its deposits may have enough confirmations already.
                 memory.finished_tip = None;
             }
             Err(error) => {
-                tracing::warn!(network = %self.network, height, %error, "a block is still skipped");
-                memory.skipped.fail(height, self.bus().now());
+                tracing::warn!(network = %self.network, height, %error, "a block still can't be read");
+                // A block that an observer reported isn't skipped, because that could use up the room for others.
+                if memory.skipped.heights().any(|skipped| skipped == height) {
+                    memory.skipped.fail(height, self.bus().now());
+                }
             }
         }
         Ok(())
     }
 
     async fn read_block(&self, height: u64, index: &mut AddressIndex) -> Result<Block, StepError> {
-        let mut is_fresh = false;
-        let mut is_ours = |address: &Address| {
-            // One refresh is enough: an address that is paid in this block was given out before the node returned it.
-            if !is_fresh {
-                self.bus().read(|state| index.refresh(state));
-                is_fresh = true;
-            }
-            index.owner(address).is_some()
-        };
-        let tokens = self.bus().read(State::tokens);
-        self.node.block(height, &tokens, &mut is_ours).await?.ok_or_else(chain_changed)
+        index.read_block(self.bus(), self.node, height).await?.ok_or_else(chain_changed)
     }
 
     /// Records what a block pays to us, and returns the recorded deposits.
@@ -469,8 +490,10 @@ impl Reader<'_> {
         at: &BlockRef,
         index: &AddressIndex,
     ) -> Result<Option<DepositId>, StepError> {
-        let Arrival { to, asset, amount, origin, place, senders } = arrival;
-        let Some(owner) = index.owner(to) else { return Ok(None) };
+        let Arrival { asset, place, .. } = arrival;
+        let Some(seen) = self.bus().read(|state| index.deposit(state, arrival, at)) else {
+            return Ok(None);
+        };
         let id = DepositId::of(self.network, place);
         // Our own internal move is nobody's deposit, and no reorganisation undoes a settled one.
         let own = DepositId::of(self.network, DepositSeen::transaction(place));
@@ -496,26 +519,14 @@ impl Reader<'_> {
             Some(_) => self.reverse(id).await?,
             None => {}
         }
-        let account = self.bus().read(|state| credited_account(state, owner.account, *asset))?;
-        if !self.bus().read(|state| can_credit(state, account, *asset)) {
+        if !self.bus().read(|state| can_credit(state, seen.account, *asset)) {
             let contract = |state: &State| Some(state.tokens().get(*asset)?.id.contract().clone());
             let contract = self.bus().read(contract).into_iter().collect();
             self.blocks.nodes.ignore(self.network, &contract);
             return Ok(None);
         }
-        let seen = DepositSeen {
-            wallet: owner.wallet,
-            address: to.clone(),
-            account,
-            asset: *asset,
-            amount: *amount,
-            origin: *origin,
-            place: place.clone(),
-            block: at.clone(),
-            senders: senders.clone(),
-        };
-        let is_recorded = self.record(id.0, Command::SeeDeposit { deposit: id, seen }).await?;
-        Ok(is_recorded.then_some(id))
+        let is_accepted = self.record(id.0, Command::SeeDeposit { deposit: id, seen }).await?;
+        Ok(is_accepted.then_some(id))
     }
 
     /// Credits the deposits that have enough confirmations at this tip.

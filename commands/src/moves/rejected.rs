@@ -54,9 +54,9 @@ impl Rejected {
             Next::Done => return Next::Done,
             // With `Continue` the alarm would close until the next step ends. This wait is over at once.
             Next::Continue => Wait::new(reason).until(now),
-            Next::Wait(Wait { reason: other, alarm: Some(alarm), until, height }) => {
-                let reason = format!("{other}; {reason}");
-                return Next::Wait(Wait { reason, until, alarm: Some(alarm), height });
+            Next::Wait(wait) if wait.alarm.is_some() => {
+                let reason = format!("{}; {reason}", wait.reason);
+                return Next::Wait(Wait { reason, ..wait });
             }
             Next::Wait(wait) => Wait { reason, ..wait },
         };

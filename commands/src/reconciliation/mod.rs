@@ -14,40 +14,32 @@
 //!
 //! Our own node is compared every minute. An alarm opens if it can hardly send, or can't receive.
 
-mod compare;
-
 #[cfg(test)]
 mod tests;
-
-pub(crate) use compare::COPY_BATCH;
-pub use compare::{RecordedCoins, RecordedFunds, counters};
 
 use crate::{
     Bus, ChainNodes, Request,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
-use compare::{add, is_recorded};
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::BTreeMap,
     fmt,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Address, Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream,
-    Timestamp, Tokens, WalletId,
+    Actor, Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp,
+    Tokens, WalletId,
+    account::ClaimTotals,
     charter::Role,
     deposit::BlockRef,
     policy::Label,
+    proposal::Proposal,
     reconciliation::{DifferenceFound, DifferenceKind, Gap},
-    wallet::{OutPoint, Wallet},
 };
-use strongroom_node_clients::{ChainNode, Held, Holdings, Items, Liquidity, NodeError};
+use strongroom_node_clients::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
-use tokio::{
-    task::yield_now,
-    time::{sleep, timeout},
-};
+use tokio::time::{sleep, timeout};
 use uuid::Uuid;
 
 /// How often the job tries to count the read model and the state at the same entry.
@@ -163,21 +155,9 @@ impl fmt::Display for Item {
 pub struct Memory {
     /// The differences that the last comparison found, by what they are about.
     gaps: BTreeMap<String, Gap>,
-    scan: Option<Scanning>,
+    scan: Option<WalletScan>,
     /// The number of [`ChainNodes::late_blocks`] when the comparison began.
     late: Option<u64>,
-}
-
-/// A node's search for everything at our addresses. For UTXOs it reads its whole chain, and
-/// continues to do so even if this is dropped.
-struct Scanning {
-    /// What the log knew when the search began.
-    recorded: BTreeMap<WalletId, RecordedFunds>,
-    /// The wallet of each address.
-    owners: HashMap<Address, WalletId>,
-    /// What the node found, and what the item waits for afterwards: [`NEXT_COMPARISON`] or
-    /// [`NEXT_LOOK_UP`]. `None` if the node is busy with another scan.
-    answer: BoxFuture<'static, Result<Option<(Holdings, &'static str)>, NodeError>>,
 }
 
 /// The result of one step of a comparison.
@@ -315,7 +295,7 @@ impl Reconciliation {
     async fn compare_chain(
         &self,
         network: Network,
-        scanning: &mut Option<Scanning>,
+        scanning: &mut Option<WalletScan>,
     ) -> Result<Comparison, StepError> {
         let nothing = || {
             let results = Vec::new();
@@ -340,7 +320,7 @@ impl Reconciliation {
         if scanning.is_none() {
             // Fails early if the node is down.
             node.tip().await?;
-            *scanning = self.start_scan(network, Arc::clone(node), height).await;
+            *scanning = WalletScan::start(&self.bus, network, Arc::clone(node), height).await;
         }
         let Some(scan) = scanning else { return nothing() };
         // Takes as many steps as the node needs, so that the item's wait says how far it is.
@@ -361,44 +341,12 @@ impl Reconciliation {
         let Some(scan) = scanning.take() else { return nothing() };
         // A scan takes long, so `Failed` sets the item aside after some failures, and it is repeated less often.
         let holdings = answer.map_err(|error| StepError::Failed(error.to_string()))?;
-        let Some((holdings, next)) = holdings else {
+        let Some((holdings, is_look_up)) = holdings else {
             let percent = node.holdings_progress().await?.unwrap_or_default();
             let reason = format!("its node is busy with another scan, at {percent} %");
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
-        Ok(self.compare_holdings(&scan, holdings, next, required))
-    }
-
-    fn compare_holdings(
-        &self,
-        scan: &Scanning,
-        holdings: Holdings,
-        next: &str,
-        required: u32,
-    ) -> Comparison {
-        let Holdings { at, held, unreadable } = holdings;
-        let mut by_wallet: BTreeMap<WalletId, Vec<Held>> = BTreeMap::new();
-        for held in held {
-            if let Some(wallet) = scan.owners.get(&held.address) {
-                by_wallet.entry(*wallet).or_default().push(held);
-            }
-        }
-        let on_chain = totals(&by_wallet);
-        let compare = |(id, recorded): (&WalletId, &RecordedFunds)| {
-            let held = by_wallet.get(id).map(Vec::as_slice).unwrap_or_default();
-            recorded.compare(*id, held, required, &at, |outpoint| {
-                self.bus.read(|state| is_recorded(state, *id, outpoint))
-            })
-        };
-        let results = scan.recorded.iter().flat_map(compare).collect();
-        let names: Vec<_> = unreadable.iter().map(ToString::to_string).collect();
-        let next = if names.is_empty() {
-            next.to_owned()
-        } else {
-            let names = names.join(", ");
-            format!("{next}. Contracts don't tell some balances, which count as 0: {names}")
-        };
-        Comparison::Complete { results, on_chain, next }
+        Ok(complete(scan.compare(&self.bus, holdings, required), is_look_up))
     }
 
     fn wait(&self, delay: Duration, reason: impl Into<String>) -> Comparison {
@@ -415,65 +363,6 @@ impl Reconciliation {
             Command::FindDifference(DifferenceFound { difference, what, owner: self.owner });
         self.bus.execute(Request::new(command, Actor::Saga)).await?;
         Ok(())
-    }
-
-    /// Copies what the log knows of the network's wallets, and prepares the node's search for their funds. Returns
-    /// `None` if no wallet of the network has an address.
-    async fn start_scan(
-        &self,
-        network: Network,
-        node: Arc<dyn ChainNode>,
-        height: u64,
-    ) -> Option<Scanning> {
-        let is_here =
-            |wallet: &Wallet| wallet.holding().is_ok_and(|holding| holding.network == network);
-        let (wallets, tokens) = self.bus.read(|state| {
-            let wallets = state.wallets.iter().filter(|(_, wallet)| is_here(wallet));
-            let wallets: Vec<WalletId> = wallets.map(|(id, _)| *id).collect();
-            (wallets, state.tokens())
-        });
-        let mut owners = HashMap::new();
-        let mut recorded = BTreeMap::new();
-        let mut items = Items::new();
-        for id in wallets {
-            let (addresses, funds) = self.copy(id, &mut items).await?;
-            if !addresses.is_empty() {
-                owners.extend(addresses.into_iter().map(|address| (address, id)));
-                recorded.insert(id, funds);
-            }
-        }
-        if owners.is_empty() {
-            return None;
-        }
-        let addresses: Vec<Address> = owners.keys().cloned().collect();
-        let coins: Vec<OutPoint> =
-            recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
-        let answer = Box::pin(async move {
-            if let Some(holdings) = node.look_up(&coins).await? {
-                return Ok(Some((holdings, NEXT_LOOK_UP)));
-            }
-            let holdings = node.holdings(&addresses, &tokens, &items, height).await?;
-            Ok::<_, NodeError>(holdings.map(|holdings| (holdings, NEXT_COMPARISON)))
-        });
-        Some(Scanning { recorded, owners, answer })
-    }
-
-    /// Copies a wallet's addresses, and what the log knows of its funds. Adds the items that may be there to `items`.
-    /// Copies in small parts, so that others can use the bus in between.
-    async fn copy(
-        &self,
-        wallet: WalletId,
-        items: &mut Items,
-    ) -> Option<(Vec<Address>, RecordedFunds)> {
-        let mut recorded = self.bus.read(|state| RecordedFunds::begin(state, wallet))?;
-        let mut addresses = Vec::new();
-        while self.bus.read(|state| recorded.copy_addresses(state, wallet, &mut addresses, items)) {
-            yield_now().await;
-        }
-        while self.bus.read(|state| recorded.copy_coins(state, wallet)) {
-            yield_now().await;
-        }
-        Some((addresses, recorded))
     }
 
     /// Returns every counter of the read model that differs from the state's.
@@ -497,6 +386,20 @@ impl Reconciliation {
     }
 }
 
+/// Adds to the result of a scan what the node couldn't tell.
+fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
+    let ScanResult { balances, on_chain, unreadable, .. } = result;
+    let next = if is_look_up { NEXT_LOOK_UP } else { NEXT_COMPARISON };
+    let names: Vec<_> = unreadable.iter().map(ToString::to_string).collect();
+    let next = if names.is_empty() {
+        next.to_owned()
+    } else {
+        let names = names.join(", ");
+        format!("{next}. Contracts don't tell some balances, which count as 0: {names}")
+    };
+    Comparison::Complete { results: balances, on_chain, next }
+}
+
 /// Says why our own Lightning node needs a channel or a refill. `None` if it can send a tenth of what it has, and
 /// receive something.
 fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> {
@@ -508,17 +411,6 @@ fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> 
         return Some(format!("our node has {total}, and can send only {can_send}"));
     }
     can_receive.is_zero().then(|| "our node can receive nothing".to_owned())
-}
-
-/// Adds up what each wallet has of each asset on its chain.
-fn totals(by_wallet: &BTreeMap<WalletId, Vec<Held>>) -> BTreeMap<(WalletId, Asset), Amount> {
-    let mut totals: BTreeMap<(WalletId, Asset), Amount> = BTreeMap::new();
-    for (wallet, held) in by_wallet {
-        for Held { asset, amount, .. } in held {
-            add(totals.entry((*wallet, *asset)).or_default(), *amount);
-        }
-    }
-    totals
 }
 
 /// The chain's side of a comparison. `is_repeated` says whether the comparison before found the same.
@@ -557,4 +449,32 @@ fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DifferenceKind
         })
     });
     compared.filter(|what| what.gap() != Gap::None).collect()
+}
+
+/// Returns the state's numbers. The read model counts the same under the same names.
+pub fn counters(state: &State) -> BTreeMap<String, Amount> {
+    let mut counters = BTreeMap::new();
+    let size = |count: usize| Amount::new(u128::try_from(count).unwrap_or(u128::MAX));
+    for (name, count) in [
+        ("accounts", state.accounts.len()),
+        ("wallets", state.wallets.len()),
+        ("transfers", state.transfers.len().saturating_add(state.closed.transfers)),
+        ("proposals", state.proposals.len().saturating_add(state.closed.proposals)),
+        ("deposits", state.deposits.len().saturating_add(state.closed.deposits)),
+        ("keys", state.keys.len()),
+        ("signers", state.signers.len()),
+        ("freezes-standing", state.freezes.standing().count()),
+    ] {
+        counters.insert(name.to_owned(), size(count));
+    }
+    let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
+    let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
+    counters.insert("proposals-open".to_owned(), size(open));
+    for (asset, ClaimTotals { total, pending, shortfall }) in &state.claimed {
+        let asset = asset.to_string().replace('/', "-");
+        for (name, amount) in [("claimed", total), ("held", pending), ("owed", shortfall)] {
+            counters.insert(format!("{name}-{asset}"), *amount);
+        }
+    }
+    counters
 }

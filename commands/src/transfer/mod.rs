@@ -37,9 +37,10 @@ use self::{
     watch::{OnChain, Watching},
 };
 use crate::{
-    Bus, ChainNodes, Request,
+    Bus, ChainNodes, CommandError, Request,
     chain_nodes::no_node,
     checkpoints::Checkpoints,
+    clearances::wait_for_observers,
     signers::Signers,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
@@ -56,6 +57,7 @@ use strongroom_domain::{
     clearance_status,
     deposit::BlockRef,
     key::ActiveKey,
+    observation::ChainFact,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
     wallet::Holding,
 };
@@ -138,6 +140,13 @@ impl Job for Transfers {
                     Some(About::Deposit(_) | About::Address { .. }) | None => Vec::new(),
                 })
             }
+            Wakeup::Entry(Stream::Reconciliation) => self.bus.read(|state| {
+                let transfer = |fact| {
+                    let ChainFact::Unpaid { transfer, .. } = fact else { return None };
+                    Some(transfer)
+                };
+                state.reconciliation.observations.facts().filter_map(transfer).collect()
+            }),
             Wakeup::Entry(
                 Stream::Proposal(_)
                 | Stream::Account(_)
@@ -148,7 +157,6 @@ impl Job for Transfers {
                 | Stream::Clients
                 | Stream::Counterparties
                 | Stream::Subjects
-                | Stream::Reconciliation
                 | Stream::Reserves
                 | Stream::Labels,
             ) => Vec::new(),
@@ -290,10 +298,15 @@ impl Transfers {
         Some(Wait::new(format!("its time lock ends at {end}")).until(end))
     }
 
-    /// Runs a command of the server. The next step reads what has changed.
+    /// Runs a command of the server, or waits if observers must agree first. The next step reads what has changed.
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
-        self.bus.execute(Request::new(command, Actor::Saga)).await?;
-        Ok(Next::Continue)
+        match self.bus.execute(Request::new(command, Actor::Saga)).await {
+            Ok(_) => Ok(Next::Continue),
+            Err(CommandError::Refused(refusal)) if refusal.rule == Rule::ObserversMissing => {
+                Ok(Next::Wait(wait_for_observers(refusal)))
+            }
+            Err(error) => Err(error.into()),
+        }
     }
 
     /// Waits for something that ends without the server, for `delay` at most.

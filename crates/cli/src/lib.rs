@@ -61,7 +61,7 @@ use strongroom_client::{
     Approve, DifferenceCommand, KeyCommand, LabelCommand, LightningCommand, PriceCommand,
     PsbtCommand, Say, SignerCommand, VisitCommand, WalletCommand, cant_read, wait_for,
 };
-use strongroom_compliance::ComplianceCommand;
+use strongroom_compliance::{ComplianceCommand, ObserveCommand};
 use strongroom_domain::Refusal;
 use strongroom_secrets::{Existing, LogOutput, read_new_passphrase, write_durably};
 use strongroom_server::data_directory::DataDirectory;
@@ -133,6 +133,8 @@ enum Command {
     /// Run the compliance server, and import sanctions lists.
     #[command(subcommand)]
     Compliance(ComplianceCommand),
+    /// Compare the log with chain nodes of your own, and sign what is true, until SIGTERM or SIGINT.
+    Observe(ObserveCommand),
     /// Run the server until SIGTERM or SIGINT.
     Serve(Serve),
 }
@@ -181,6 +183,7 @@ impl Command {
                 approve.run(say)
             }
             Self::Compliance(compliance) => compliance.run(say),
+            Self::Observe(observe) => observe.run(),
             Self::Serve(serve) => serve.run(),
         }
     }

@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use strongroom_client::{Say, ServerArguments, cant_read, wait_for};
 use strongroom_domain::{
     PersonId,
-    policy::{Groups, Label, Policy, lint},
+    charter::CharterInForce,
+    policy::{Groups, Label, Policy, lint, lint_observers},
 };
 use uuid::Uuid;
 
@@ -110,11 +111,12 @@ impl FromStr for GroupSize {
 impl Lint {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
-        let groups = match &self.data {
-            Some(data) => log::state(data, &self.log)?.charter.in_force()?.groups(),
-            None => invent_groups(&self.groups),
-        };
+        let state = self.data.as_ref().map(|data| log::state(data, &self.log)).transpose()?;
+        let charter = state.as_ref().map(|state| state.charter.in_force()).transpose()?;
+        let groups = charter.map_or_else(|| invent_groups(&self.groups), CharterInForce::groups);
         let mut findings = lint(&policy, &groups);
+        findings
+            .extend(lint_observers(&policy, charter.map(|charter| charter.observers().count())));
         findings.extend(imitations(&policy)?);
         if findings.is_empty() {
             return say.text("no findings\n");

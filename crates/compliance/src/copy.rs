@@ -15,6 +15,7 @@ use strongroom_domain::{
     AccountId, ClearanceId, ClientId, DepositId, Digest, Event, ProposalId, Recorded, Stream,
     TransferId,
     proposal::{ProposalEvent, SetClientStatus, Subject},
+    reconciliation::ReconciliationEvent,
 };
 use strongroom_ledger::{EntryRef, Payload, export::Pair, leaf_hash};
 use strongroom_replay::Finding;
@@ -197,10 +198,13 @@ fn hide_others(
     Ok(is_about_client.then(|| format!("[{}]", shown.join(",")).into_bytes()))
 }
 
-/// Whether an event can name several clients, as a policy does.
+/// Whether an event can name several clients, as a policy or an observation does.
 fn can_name_many_clients(event: &Event) -> bool {
     let Event::Proposal(ProposalEvent::Opened(opened)) = event else {
-        return matches!(event, Event::Charter(_));
+        return matches!(
+            event,
+            Event::Charter(_) | Event::Reconciliation(ReconciliationEvent::Observed(_))
+        );
     };
     matches!(&opened.subject, Subject::PolicyChange(_) | Subject::People(_))
         || matches!(&opened.subject, Subject::SetClientStatus(SetClientStatus { clients, .. }) if clients.len() > 1)
@@ -225,6 +229,7 @@ mod tests {
     use strongroom_domain::{
         AddressPath, Command, Network, Position, Timestamp, WalletId,
         account::{AccountEvent, Opened},
+        observation::{ChainFact, Observed, ObservedBy},
         wallet::{AddressDerived, WalletEvent},
     };
 
@@ -235,6 +240,14 @@ mod tests {
             assert_eq!(ids(&text).collect::<Vec<_>>(), [id.parse::<Uuid>().unwrap()], "{text}");
         }
         assert_eq!(ids(r#"{"sha256":"9f2c","text":"é"}"#).count(), 0);
+    }
+
+    #[test]
+    fn an_observation_is_hidden_in_a_clients_copy() {
+        let author = ObservedBy::Officers(ProposalId(Uuid::nil()));
+        let facts = [1, 2].map(|number| ChainFact::Deposit(DepositId(Uuid::from_u128(number))));
+        let observed = ReconciliationEvent::from(Observed { author, facts: facts.into() });
+        assert!(can_name_many_clients(&Event::from(observed)));
     }
 
     #[test]

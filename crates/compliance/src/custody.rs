@@ -13,6 +13,7 @@ use crate::{
 use futures::{FutureExt as _, future::BoxFuture};
 use serde_json::{Value, json};
 use std::{
+    collections::BTreeMap,
     ops::Deref,
     path::{Path, PathBuf},
     pin::pin,
@@ -24,15 +25,18 @@ use std::{
     time::{Duration, SystemTime},
 };
 use strongroom_domain::{
-    Bytes, ClearanceStatus, ClientId, Digest, LogId, PersonId, State, Stream, Timestamp,
+    Bytes, ClearanceStatus, ClientId, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
     charter::Signed,
     clearance::{About, Answered, Author, Check, Party, Proof, Verdict},
     clearance_status,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
-    newest_answer, statement, subjects,
+    newest_answer,
+    observation::{ChainFact, Observation},
+    statement, subjects,
 };
 use strongroom_job_worker::{Log, StepError, Wake};
+use strongroom_node_clients::ReadState;
 use strongroom_replay::Finding;
 use strongroom_verified_log::{
     AskError, Client, Follower, Identity, Sign, VerifiedLog, unreadable,
@@ -62,7 +66,7 @@ pub struct Settings {
     pub server: String,
     /// The hash of the log's first entry.
     pub genesis: Digest,
-    /// A machine with the role compliance.
+    /// A machine with the role compliance or observer.
     pub machine: PersonId,
     /// Signs with that machine's key.
     pub sign: Sign,
@@ -288,6 +292,34 @@ impl Custody {
         self.record("/api/v1/standings", &body).await
     }
 
+    /// This program's id in the charter.
+    pub(crate) fn machine(&self) -> PersonId {
+        self.0.machine
+    }
+
+    /// Signs that our own nodes show these facts, and has it recorded. Each comes with the hash of what the log said
+    /// about it when it was compared with the chain.
+    pub(crate) async fn observe(
+        &self,
+        contents: &BTreeMap<ChainFact, Digest>,
+    ) -> Result<(), StepError> {
+        let (log, unsigned) = self.unsigned()?;
+        let signed = self.sign(&unsigned, &statement::observation(log, &unsigned, contents))?;
+        let observation = Observation { facts: contents.keys().copied().collect(), signed };
+        self.record("/api/v1/observations", &json!({ "observation": observation })).await
+    }
+
+    /// Asks the custody server to read a block again, because the log lacks a deposit in it.
+    pub(crate) async fn report_unread(
+        &self,
+        network: Network,
+        height: u64,
+    ) -> Result<(), AskError> {
+        let body = json!({ "network": network, "height": height });
+        let key = Uuid::now_v7().to_string();
+        self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
+    }
+
     /// Returns the log's id, and who signs when. The signature is still missing.
     pub(crate) fn unsigned(&self) -> Result<(LogId, Signed), StepError> {
         let log = self.read(|state| state.charter.in_force().map(|charter| charter.log));
@@ -326,6 +358,12 @@ impl Custody {
             return Err(StepError::Unavailable(reason.to_owned()));
         }
         Ok(())
+    }
+}
+
+impl ReadState for Custody {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.read(read)
     }
 }
 

@@ -38,10 +38,11 @@
 //! - [`private::Store`]: personal data, and how it is erased.
 //! - [`screening`]: asks screening services about payments.
 //! - [`travel`]: exchanges personal data with other institutions.
+//! - [`observer`]: compares the log with chain nodes, and signs what is true.
 //! - [`cases`]: what people know about a suspicion.
 //! - [`PersonalDataJob`]: erases data whose time is over.
 //! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its
-//!   command line.
+//!   command line. [`ObserveCommand`] runs only the observer.
 
 pub mod cases;
 mod command;
@@ -50,6 +51,7 @@ mod custody;
 pub mod journal;
 mod lists;
 mod names;
+pub mod observer;
 mod pages;
 pub mod private;
 mod reviews;
@@ -58,7 +60,7 @@ pub mod server;
 pub mod travel;
 mod upkeep;
 
-pub use command::ComplianceCommand;
+pub use command::{ComplianceCommand, ObserveCommand};
 pub use copy::entries_of;
 pub use custody::{Custody, Settings, read_copy};
 pub use lists::{ImportError, Lists, import};

@@ -164,6 +164,8 @@ pub struct Wait {
     pub until: Option<Timestamp>,
     /// Set if only a person can end the wait.
     pub alarm: Option<Alarm>,
+    /// The alarm opens only after the item's steps have asked for such a delayed alarm for this long.
+    pub alarm_delay: Duration,
     /// If it waits for a block: at which height.
     pub height: Option<u64>,
 }
@@ -386,7 +388,13 @@ impl WorkerHandle {
 
 impl Wait {
     pub fn new(reason: impl Into<String>) -> Self {
-        Self { reason: reason.into(), until: None, alarm: None, height: None }
+        Self {
+            reason: reason.into(),
+            until: None,
+            alarm: None,
+            alarm_delay: Duration::ZERO,
+            height: None,
+        }
     }
 
     #[must_use]
@@ -403,6 +411,12 @@ impl Wait {
     #[must_use]
     pub fn alarm(self, role: Role, action: impl Into<String>) -> Self {
         Self { alarm: Some(Alarm { action: action.into(), role, shared: None }), ..self }
+    }
+
+    /// Raises the alarm only if the item waits for this long, because the wait usually ends by itself.
+    #[must_use]
+    pub fn delayed(self, alarm_delay: Duration) -> Self {
+        Self { alarm_delay, ..self }
     }
 
     /// Lets all items that wait for this share one alarm.
@@ -538,6 +552,22 @@ struct Scheduled<M> {
     woken: bool,
     last_step: Instant,
     failures: u32,
+    /// The first of the steps in a row that asked for a delayed alarm.
+    delayed_since: Option<Instant>,
+}
+
+impl<M> Scheduled<M> {
+    /// Removes the alarm from a step's wait until its delay is over.
+    fn delay_alarm(&mut self, next: &mut Next) {
+        let since = self.delayed_since.take();
+        if let Next::Wait(wait) = next
+            && !wait.alarm_delay.is_zero()
+            && self.delayed_since.insert(since.unwrap_or_else(Instant::now)).elapsed()
+                < wait.alarm_delay
+        {
+            wait.alarm = None;
+        }
+    }
 }
 
 impl<J: Job> Default for Schedule<J> {
@@ -561,6 +591,7 @@ impl<J: Job> Schedule<J> {
                     woken: false,
                     last_step: now,
                     failures: 0,
+                    delayed_since: None,
                 }
             });
         }
@@ -613,8 +644,11 @@ impl<J: Job> Schedule<J> {
 
     /// Decides when the item's next step is due, and updates what it waits for.
     fn finish_step(&mut self, job: &J, shared: &Shared, finished: FinishedStep<J>) {
-        let FinishedStep { item, memory, result } = finished;
+        let FinishedStep { item, memory, mut result } = finished;
         let Some(scheduled) = self.items.get_mut(&item) else { return };
+        if let Ok(next) = &mut result {
+            scheduled.delay_alarm(next);
+        }
         shared.count_step(J::NAME, &result);
         let woken = std::mem::take(&mut scheduled.woken);
         let unavailable =

@@ -140,6 +140,35 @@ async fn a_wait_ends_when_its_time_comes() {
     assert_eq!(steps.load(Ordering::Relaxed), 2);
 }
 
+/// A wait whose alarm opens after an hour.
+fn delayed_wait() -> Wait {
+    Wait::new("observers").alarm(Role::Compliance, "look").delayed(Duration::from_hours(1))
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_delayed_alarm_opens_only_after_its_delay() {
+    let (worker, _) = start(1, |_, _| Ok(Next::Wait(delayed_wait())));
+    sleep(Duration::from_mins(58)).await;
+    assert_eq!(worker.handle().waiting("scripted", 0).unwrap().reason, "observers");
+    assert!(worker.handle().alarms().is_empty());
+    sleep(Duration::from_mins(4)).await;
+    assert_eq!(worker.handle().alarms().len(), 1);
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_wait_starts_the_delay_of_an_alarm_again() {
+    // A waiting item has a step each minute, so the other wait comes after half an hour.
+    let interrupted = |_, step| match step {
+        31 => Ok(Next::Wait(Wait::new("a signer"))),
+        _ => Ok(Next::Wait(delayed_wait())),
+    };
+    let (worker, _) = start(1, interrupted);
+    sleep(Duration::from_mins(70)).await;
+    assert!(worker.handle().alarms().is_empty());
+    sleep(Duration::from_mins(25)).await;
+    assert_eq!(worker.handle().alarms().len(), 1);
+}
+
 /// A step of an even item never returns.
 struct Hanging(Arc<AtomicU32>);
 

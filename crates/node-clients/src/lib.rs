@@ -24,10 +24,13 @@
 //! - [`connect`]: creates the client for a network.
 //! - [`Endpoint`]: where the node is, and how to log in.
 //! - [`NodeError`]: why a call failed.
+//! - [`AddressIndex`] and [`WalletScan`]: find deposits and compare balances, for the server and for observers.
 //! - [`CLIENTS`]: the client of each chain family, such as [`bitcoin_core`] or [`ethereum`].
 
+mod address_index;
 pub mod bitcoin_core;
 pub mod cardano;
+mod compare;
 mod endpoint;
 mod error;
 pub mod ethereum;
@@ -44,8 +47,10 @@ mod tests;
 mod transport;
 pub mod tron;
 
+pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
 pub use cardano::CardanoNode;
+pub use compare::{COPY_BATCH, ScanResult, WalletScan};
 pub use endpoint::{Credentials, Endpoint, EndpointError};
 pub use error::{ConnectError, NodeError};
 pub use ethereum::EthereumNode;
@@ -59,7 +64,13 @@ pub use starknet::StarknetNode;
 pub use tron::TronNode;
 
 use std::sync::Arc;
-use strongroom_domain::Network;
+use strongroom_domain::{Network, State};
+
+/// A log that is compared with a chain: the custody server's own, or an observer's verified copy.
+pub trait ReadState: Sync {
+    /// Reads the state after the newest entry. No entry can be added meanwhile, so `read` must be quick.
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T;
+}
 
 /// Creates the client of a chain family. Doesn't connect yet.
 pub type Connect = fn(Network, Endpoint) -> Result<Arc<dyn ChainNode>, ConnectError>;

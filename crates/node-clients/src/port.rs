@@ -8,7 +8,7 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payment, Quote, SignedTx};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, PaymentRequest, Spends, Token, Tokens,
+    Address, Amount, Asset, Bytes, PaymentRequest, Spends, Timestamp, Token, Tokens,
     deposit::{BlockRef, Origin},
     wallet::{OutPoint, SingleUse},
 };
@@ -44,6 +44,12 @@ pub trait ChainNode: Any + Send + Sync {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> Answer<'a, Option<Block>>;
+
+    /// The time of the newest block that can't be replaced any more. A transaction that expired before it can't get
+    /// into a block. `None` on networks where something else than time excludes a payment.
+    fn final_time(&self) -> Answer<'_, Option<Timestamp>> {
+        Box::pin(async { Ok(None) })
+    }
 
     /// The current fees for a confirmation within this number of blocks.
     fn quote(&self, within: u16) -> Answer<'_, Quote>;

@@ -53,6 +53,7 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
         &[
             "propose",
             "propose-clearance",
+            "propose-confirm-on-chain",
             "propose-set-client-status",
             "propose-admit-counterparty",
             "propose-accept-list",

@@ -40,8 +40,11 @@ struct Line {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&DEPOSITS).await?;
-    let pending =
-        context.newest(&DEPOSITS, Filter::equals("state", "confirming"), MAX_COUNTED).await?.len();
+    let mut pending = 0_usize;
+    for state_name in ["confirming", "checking"] {
+        let rows = context.newest(&DEPOSITS, Filter::equals("state", state_name), MAX_COUNTED);
+        pending = pending.saturating_add(rows.await?.len());
+    }
     let lines = listing.rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?;
     let page = Deposits {
         pending,

@@ -35,6 +35,7 @@ mod freezes;
 mod limits;
 mod list;
 mod new_withdrawal;
+mod observers;
 mod overview;
 mod queue;
 mod receipts;
@@ -107,6 +108,7 @@ static PAGES: &[PageRoute] = &[
     page("Compliance", "Clearances", "/compliance/clearances", || get(clearances::page)),
     page("Compliance", "Clearances", "/compliance/clearances/new", || get(decisions::clearance)),
     page("Compliance", "Clearances", "/compliance/standings/new", || get(decisions::standing)),
+    page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
     page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
     page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),
     page("Compliance", "For regulators", "/compliance/report", || get(regulator::page)),

@@ -175,7 +175,8 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failur
             }
         }
         _ => confirmations(row).map_or_else(
-            || row.text("waiting").to_owned(),
+            // Pages put "Waiting for" before it, and the reason about observers is a whole sentence.
+            || row.text("waiting").trim_start_matches("it waits for ").to_owned(),
             |so_far| format!("the blockchain: {so_far}"),
         ),
     })

@@ -3,12 +3,12 @@
 use std::{io, net::SocketAddr, path::PathBuf};
 
 use strongroom_api::{
+    config::NodeConfigError,
     sign_in::SignInError,
     state::StateError,
     webhooks::{EndpointError, OutboxError},
 };
 use strongroom_commands::{bus::LoadError, checkpoints::KeptError, signers::TlsError};
-use strongroom_domain::Network;
 use strongroom_projections::RunError;
 use strongroom_secrets::SecretFileError;
 
@@ -55,8 +55,8 @@ pub enum ServeError {
     Certificate { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Tls(#[from] TlsError),
-    #[error("[[nodes]] {network}: {reason}")]
-    Node { network: Network, reason: String },
+    #[error(transparent)]
+    Node(#[from] NodeConfigError),
     #[error("can't listen on {address}: {source}")]
     Listen { address: SocketAddr, source: io::Error },
     #[error("the listening socket failed: {0}")]

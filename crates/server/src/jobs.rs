@@ -27,7 +27,6 @@ use strongroom_commands::{
     transfer::{self, Transfers},
     worker::{StepError, Worker},
 };
-use strongroom_node_clients::{Credentials, Endpoint};
 use strongroom_projections::Projections;
 use strongroom_store::BoxFuture;
 
@@ -201,48 +200,19 @@ fn read_certificate(path: &Path) -> Result<Vec<u8>, ServeError> {
 
 fn nodes(configured: &[NodeConfig], tls: &TlsIdentity) -> Result<ChainNodes, ServeError> {
     let mut nodes = ChainNodes::new();
-    for node in configured {
-        let refuse = |reason: String| ServeError::Node { network: node.network, reason };
-        if nodes.node(node.network).is_some() {
-            return Err(refuse(
-                "it is configured twice: configure one node for each network".to_owned(),
-            ));
-        }
-        let endpoint = Endpoint::new(&node.url, credentials(node)?);
-        let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
-        if let Some(path) = &node.certificate_file {
-            let pinned = CertificateDer::from_pem_slice(&read_certificate(path)?);
-            let pinned = pinned.map_err(|error| refuse(format!("{}: {error}", path.display())))?;
-            endpoint = endpoint.with_tls(pinned_tls(tls, pinned).map_err(refuse)?);
-        }
-        let client = strongroom_node_clients::connect(node.network, endpoint);
-        nodes.add(node.network, client.map_err(|error| refuse(error.to_string()))?);
+    for (network, client) in NodeConfig::clients(configured, |path| pinned_tls(tls, path))? {
+        nodes.add(network, client);
     }
     Ok(nodes)
 }
 
-/// Connects to the holder of this certificate only, and shows the server's own.
-fn pinned_tls(
-    tls: &TlsIdentity,
-    pinned: CertificateDer<'static>,
-) -> Result<Arc<ClientConfig>, String> {
+/// Connects only to the holder of the certificate in this file, and shows the server's own.
+fn pinned_tls(tls: &TlsIdentity, path: &Path) -> Result<Arc<ClientConfig>, String> {
+    let pem = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let pinned = CertificateDer::from_pem_slice(&pem);
+    let pinned = pinned.map_err(|error| format!("{}: {error}", path.display()))?;
     let key = PrivateKeyDer::try_from(tls.key.expose()).map_err(str::to_owned)?.clone_key();
     let certificate = CertificateDer::from(tls.certificate.clone());
     strongroom_signer_connection::client_config(certificate, key, pinned)
         .map_err(|error| error.to_string())
-}
-
-fn credentials(node: &NodeConfig) -> Result<Credentials, ServeError> {
-    match (&node.cookie_file, &node.user, &node.password_file) {
-        (None, None, None) => Ok(Credentials::None),
-        (Some(cookie), None, None) => Ok(Credentials::CookieFile(cookie.clone())),
-        (None, Some(user), Some(file)) => {
-            Ok(Credentials::PasswordFile { user: user.clone(), file: file.clone() })
-        }
-        _ => Err(ServeError::Node {
-            network: node.network,
-            reason: "set either cookie_file, or both user and password_file, or none of them"
-                .to_owned(),
-        }),
-    }
 }

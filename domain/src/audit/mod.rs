@@ -1,6 +1,6 @@
 //! Reads a log for signers and auditors, who don't trust its writer. They decide the command of
 //! each entry again, on everything before it, and accept the entry only if the same events follow.
-//! They can't check what only the server has seen, such as deposits.
+//! They can't see blockchains: for deposits they count the signatures of observers.
 
 mod standing;
 

@@ -16,7 +16,7 @@ pub struct Machine {
     pub id: PersonId,
     /// The Ed25519 public key with which it signs requests.
     pub key: Bytes,
-    /// Only initiator, viewer, auditor and compliance.
+    /// Only initiator, viewer, auditor, compliance and observer.
     pub roles: BTreeSet<Role>,
     /// The operations that it may call. If empty, all that its roles allow.
     pub scopes: BTreeSet<Label>,
@@ -42,6 +42,11 @@ impl CharterInForce {
         self.machines.get(&id).filter(|machine| machine.roles.contains(&Role::Compliance))
     }
 
+    /// The machines with the role observer.
+    pub fn observers(&self) -> impl Iterator<Item = &Machine> {
+        self.machines.values().filter(|machine| machine.roles.contains(&Role::Observer))
+    }
+
     /// Checks that a compliance server signed this text.
     pub(crate) fn check_compliance(&self, signed: &Signed, text: &str) -> Result<(), Refusal> {
         let Some(machine) = self.compliance_server(signed.machine) else {
@@ -60,13 +65,22 @@ impl Machine {
     pub(super) fn check(&self) -> Result<(), Refusal> {
         let id = self.id;
         let is_allowed = |role: &Role| {
-            matches!(role, Role::Initiator | Role::Viewer | Role::Auditor | Role::Compliance)
+            matches!(
+                role,
+                Role::Initiator | Role::Viewer | Role::Auditor | Role::Compliance | Role::Observer
+            )
         };
         if self.roles.is_empty() || !self.roles.iter().all(is_allowed) {
             return invalid(format!(
-                "machine {id}: its roles must be one or more of initiator, viewer, auditor and \
-                 compliance"
+                "machine {id}: its roles must be one or more of initiator, viewer, auditor, \
+                 compliance and observer"
             ));
+        }
+        if self.roles.contains(&Role::Observer) && self.roles.contains(&Role::Initiator) {
+            let reason = format!(
+                "machine {id}: an observer can't ask for payments, so it isn't an initiator"
+            );
+            return Err(Refusal::new(Rule::RoleSeparation, reason));
         }
         if !statement::is_public_key(&self.key) {
             return invalid(format!("machine {id}: {} is not an Ed25519 public key", self.key));

@@ -44,6 +44,9 @@ impl Person {
         if *id == PersonId::SERVER {
             return invalid(format!("{id} stands for the server: choose another id"));
         }
+        if roles.contains(&Role::Observer) {
+            return invalid(format!("{id}: only a machine can be an observer"));
+        }
         let is_excluded =
             |role: &Role| !matches!(role, Role::Administrator | Role::Viewer | Role::Auditor);
         if roles.contains(&Role::Administrator) && roles.iter().any(is_excluded) {
@@ -100,10 +103,12 @@ pub enum Role {
     Regulator,
     /// Runs the system, and has no say over funds.
     Administrator,
+    /// Compares the log with chain nodes of its own, and signs what is true. Only for machines.
+    Observer,
 }
 
 impl Role {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 10] = [
         Self::Viewer,
         Self::Initiator,
         Self::Approver,
@@ -113,6 +118,7 @@ impl Role {
         Self::Auditor,
         Self::Regulator,
         Self::Administrator,
+        Self::Observer,
     ];
 
     /// The name in events, statements and settings.
@@ -127,6 +133,7 @@ impl Role {
             Self::Auditor => "auditor",
             Self::Regulator => "regulator",
             Self::Administrator => "administrator",
+            Self::Observer => "observer",
         }
     }
 }

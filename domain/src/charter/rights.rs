@@ -83,12 +83,28 @@ impl CharterInForce {
         }
         self.check_keys()?;
         self.check_governance()?;
+        self.check_observers()?;
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
             self.check_meetable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
         }
         self.check_programs(&groups)
+    }
+
+    /// Refuses a rule that demands more observers than there are, because its deposits would wait for ever.
+    fn check_observers(&self) -> Result<(), Refusal> {
+        let enrolled = self.observers().count();
+        let mut rules = self.policy.observer_rules();
+        let Some((rule, count)) = rules.find(|(_, count)| usize::from(*count) > enrolled) else {
+            return Ok(());
+        };
+        let reason = format!(
+            "rule {} demands {count} observers, but {enrolled} machines have the role observer: enrol \
+             observers before a policy demands them",
+            rule.id
+        );
+        Err(Refusal::new(Rule::QuorumUnmeetable, reason))
     }
 
     /// Refuses a rule whose approvals programs alone could give, unless a limit over time says how

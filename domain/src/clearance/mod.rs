@@ -39,7 +39,8 @@ pub enum About {
     },
 }
 
-/// One question of compliance. Its text is `service:<name>`, `travel-rule`, `ownership` or `lists`.
+/// One question of compliance. Its text is `service:<name>`, `travel-rule`, `ownership`, `lists` or
+/// `observers:<number>`.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub enum Check {
@@ -52,6 +53,8 @@ pub enum Check {
     /// Sanctions lists. The log itself answers this. Only people can clear a deposit whose senders
     /// are listed or unknown.
     Lists,
+    /// So many observers have seen it on its chain. They give no answers: see [`crate::observation`].
+    Observers(u8),
 }
 
 /// Whom a check is waiting for.
@@ -150,7 +153,8 @@ pub struct Command(pub Answered);
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error(
-    "no check is called `{0}`: expected `service:` and a name, `travel-rule`, `ownership` or `lists`"
+    "no check is called `{0}`: expected `service:` and a name, `travel-rule`, `ownership`, `lists`, or \
+     `observers:` and a number from 1 to 9"
 )]
 pub struct CheckError(String);
 
@@ -187,6 +191,7 @@ impl fmt::Display for Check {
             Self::TravelRule => f.write_str("travel-rule"),
             Self::Ownership => f.write_str("ownership"),
             Self::Lists => f.write_str("lists"),
+            Self::Observers(count) => write!(f, "observers:{count}"),
         }
     }
 }
@@ -200,6 +205,10 @@ impl FromStr for Check {
             "travel-rule" => Ok(Self::TravelRule),
             "ownership" => Ok(Self::Ownership),
             "lists" => Ok(Self::Lists),
+            _ if text.starts_with("observers:") => {
+                let mut checks = (1..=9).map(Self::Observers);
+                checks.find(|check| check.to_string() == text).ok_or_else(refuse)
+            }
             _ => {
                 let name = text.strip_prefix("service:").ok_or_else(refuse)?;
                 let name = Label::try_from(name.to_owned()).map_err(|_: LabelError| refuse())?;

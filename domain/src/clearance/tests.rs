@@ -76,6 +76,18 @@ fn a_check_has_one_spelling() {
     }
 }
 
+#[test]
+fn a_check_names_one_to_nine_observers_in_one_spelling() {
+    for count in 1..=9 {
+        let text = format!("observers:{count}");
+        assert_eq!(text.parse::<Check>(), Ok(Check::Observers(count)));
+        assert_eq!(Check::Observers(count).to_string(), text);
+    }
+    for number in ["", "0", "10", "02", "+2", " 2", "two"] {
+        assert!(format!("observers:{number}").parse::<Check>().is_err(), "{number}");
+    }
+}
+
 /// Otherwise an answer about one could count for the other.
 #[test]
 fn a_transfer_and_a_deposit_with_one_id_share_no_clearance() {

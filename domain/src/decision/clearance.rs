@@ -11,8 +11,8 @@ use super::{
     request,
 };
 use crate::{
-    Address, Aggregate as _, DepositId, PersonId, ProposalId, Refusal, Rule, State, Stream,
-    Timestamp, TransferId,
+    AccountId, Address, Aggregate as _, DepositId, PersonId, ProposalId, Refusal, Rule, State,
+    Stream, Timestamp, TransferId,
     aggregate::existing_or_new,
     clearance::{self, About, Answered, Author, Check, NewestAnswer, Party, Verdict},
     deposit::{Deposit, DepositSeen},
@@ -73,6 +73,9 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Resul
     };
     if answered.check == Check::Lists {
         return refuse("the log itself says who is listed");
+    }
+    if matches!(answered.check, Check::Observers(_)) {
+        return refuse("observers sign observations, not answers");
     }
     if *until <= signed.at {
         return refuse("it would count for no time");
@@ -274,6 +277,11 @@ fn deposit_status(
             return Ok(status);
         }
     }
+    // Its money may have been returned. A server could call it undone, and see it again for the client.
+    if state.accounts.contains_key(&AccountId::withheld(id)) {
+        let reason = "it was withheld before a reorganisation: propose to withhold it again";
+        return Ok(ClearanceStatus::Refused(Refusal::new(Rule::ClearanceRefused, reason)));
+    }
     let about = About::Deposit(id);
     let is_allowed = newest_answer(state, &about, &Check::Lists).is_some();
     let needs_people = !is_allowed && is_suspicious(state, seen)?;
@@ -295,6 +303,14 @@ fn deposit_status(
 
 /// The checks that the policy demands of a deposit.
 fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<Check, u64>, Refusal> {
+    Ok(state.charter.in_force()?.policy.checks_of(&arrived_deposit(state, seen)?))
+}
+
+/// Collects what the scope of a rule can look at.
+pub(super) fn arrived_deposit<'a>(
+    state: &'a State,
+    seen: &'a DepositSeen,
+) -> Result<ArrivedDeposit<'a>, Refusal> {
     let client = custody::account(state, seen.account)?.claim()?.client;
     let holding = custody::wallet(state, seen.wallet)?.holding()?;
     let policy = &state.charter.in_force()?.policy;
@@ -302,7 +318,7 @@ fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<Check, u
     let prices = &state.prices;
     let class = policy.class(&state.clients, client);
     let network = holding.network;
-    Ok(policy.checks_of(&ArrivedDeposit { seen, network, client, class, wallet_tier, prices }))
+    Ok(ArrivedDeposit { seen, network, client, class, wallet_tier, prices })
 }
 
 /// The checks that the policy demands of a transfer or a deposit, with the highest age of their answers in seconds.
@@ -459,6 +475,7 @@ pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Res
     check_open(state, about)?;
     let reason = match (about, check) {
         (About::Address { .. }, _) => "officers clear one transfer or deposit, not an address",
+        (_, Check::Observers(_)) => "to stand in for observers, propose `confirm-on-chain`",
         (About::Transfer(_), Check::Lists) => "nobody can clear a listed destination",
         // Otherwise the answer would also count for senders that are listed later.
         (About::Deposit(id), Check::Lists)

@@ -1,9 +1,9 @@
 //! Accounts, wallets, addresses and deposits, and whether signers can be reached. The server first
 //! records a deposit that it sees in a block. The client and the wallet are credited once the
-//! deposit has enough confirmations and compliance has cleared it. A reorganisation can take it
-//! back.
+//! deposit has enough confirmations, compliance has cleared it, and observers have seen it. A
+//! reorganisation can take it back.
 
-use super::{Events, clearance, moves, own_node, tiers};
+use super::{Events, clearance, moves, observers, own_node, tiers};
 use crate::{
     AccountId, Address, AddressPath, Aggregate as _, Asset, Branch, ClientId, DepositId,
     FundsModel, Intent, KeyId, Network, PersonId, Refusal, Rule, SignatureKind, SignerId, State,
@@ -251,10 +251,11 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Result<Eve
         return Err(Refusal::new(Rule::DepositState, reason));
     }
     // If the server has lost its place, it reads old blocks again, now also for tokens that were
-    // admitted since. A quorum may have credited those as a difference.
+    // admitted since. A quorum may have credited those as a difference. A hostile server could also
+    // call a deposit undone, have its money credited as a difference, and then see it again.
     let network = wallet(state, seen.wallet)?.holding()?.network;
     let height = seen.block.height;
-    if !state.deposits.contains_key(&id)
+    if !state.has_deposit_in_block(id)
         && network.funds() != FundsModel::Outputs
         && state.reconciliation.would_credit_twice(seen.wallet, seen.asset, height)
     {
@@ -335,7 +336,7 @@ pub(super) struct SeenDeposit<'a> {
     pub(super) seen: &'a DepositSeen,
 }
 
-fn find(state: &State, id: DepositId) -> Result<SeenDeposit<'_>, Refusal> {
+pub(super) fn find(state: &State, id: DepositId) -> Result<SeenDeposit<'_>, Refusal> {
     let refusal = |reason| Refusal::new(Rule::DepositState, reason);
     let deposit = state.deposits.get(&id);
     let deposit = deposit.ok_or_else(|| refusal("there is no such deposit"))?;
@@ -345,7 +346,8 @@ fn find(state: &State, id: DepositId) -> Result<SeenDeposit<'_>, Refusal> {
 
 pub(super) fn credit(state: &State, id: DepositId, confirmations: u32) -> Result<Events, Refusal> {
     let seen_deposit = find(state, id)?;
-    let is_cleared = clearance::clears_deposit(state, seen_deposit)?;
+    let is_cleared = clearance::clears_deposit(state, seen_deposit)?
+        && observers::check_deposit_observed(state, id).is_ok();
     credit_if_cleared(state, seen_deposit, confirmations, is_cleared)
 }
 
@@ -377,7 +379,7 @@ fn required_confirmations(state: &State, network: Network) -> Result<u32, Refusa
     })
 }
 
-/// Credits the client and the wallet. Until compliance clears the deposit, it only records that there are
+/// Credits the client and the wallet. Until compliance and observers clear the deposit, it only records that there are
 /// enough confirmations.
 fn credit_if_cleared(
     state: &State,
@@ -465,7 +467,8 @@ fn tokens_beside<'a>(
     let network = native.asset.network();
     let tokens = state.charter.in_force()?.policy.tokens.on(network).filter_map(|(asset, _)| {
         let id = DepositId::of(network, &DepositSeen::place_in(&native.place, asset));
-        let deposit = state.deposits.get(&id)?;
+        // A server could invent a token, and call it undone before observers look at it.
+        let deposit = state.deposits.get(&id).filter(|_| state.has_deposit_in_block(id))?;
         Some(SeenDeposit { id, deposit, seen: deposit.seen()? })
     });
     Ok(tokens.collect())

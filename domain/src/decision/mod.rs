@@ -17,6 +17,7 @@ mod key_backup;
 mod key_change;
 pub(crate) mod labels;
 mod moves;
+pub(crate) mod observers;
 mod own_node;
 pub(crate) mod payment;
 mod policy_change;
@@ -39,6 +40,10 @@ pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
 pub use moves::MoveLimits;
 pub(crate) use moves::{check_allowed, check_receiver};
+pub use observers::{
+    awaits_observer, check_deposit_observed, fact_content, is_from_unrecorded_payment,
+    missing_observers,
+};
 pub use own_node::node_room;
 pub(crate) use payment::{check_attempt, check_released, find_request};
 pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
@@ -184,6 +189,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         C::CancelTransfer { transfer, person } => clearance::cancel(state, transfer, person),
         C::FindDifference(difference) => reconciliation::find(state, difference),
         C::ResolveDifference(resolved) => reconciliation::resolve(state, resolved),
+        C::Observe(observation) => observers::observe(state, &observation, now),
         C::OpenReserves => reserves::open_by_schedule(state, now),
         C::CommitReserves(committed) => {
             reserves::record(state, crate::reserves::Command::Commit(committed))

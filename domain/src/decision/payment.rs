@@ -4,7 +4,7 @@
 //! for example because every signer that an attempt named has abstained. `chains` builds and reads
 //! the transactions.
 
-use super::{Events, custody, freeze, holds, moves, proposal, signers, stuck};
+use super::{Events, custody, freeze, holds, moves, observers, proposal, signers, stuck};
 use crate::{
     Aggregate as _, Amount, FundsModel, Intent, ProposalId, Refusal, Rule, State, Stream,
     Timestamp, TransferId, cancellation,
@@ -138,7 +138,13 @@ pub(super) fn authorise(
     };
     let wallet = custody::wallet(state, intent.wallet)?;
     let reserved = wallet.decide(reserve)?;
+    let has_other_bytes =
+        transfer.attempts().is_some_and(|attempts| attempts.current.unsigned != attempt.unsigned);
     let events = transfer.decide(transfer::Command::Authorise(attempt))?;
+    // Only its expiry excludes an earlier transaction here, and signers can't see whether a block had it before.
+    if has_other_bytes && intent.network().funds() == FundsModel::Expiring {
+        observers::check_unpaid(state, transfer)?;
+    }
     Ok(Events::default()
         .with(Stream::Wallet(intent.wallet), reserved)
         .with(Stream::Transfer(id), events))
@@ -409,6 +415,7 @@ pub(super) fn fail_on_chain(
     }
     let command = transfer::Command::FailOnChain { attempt, fee, reason: reason.clone() };
     let mut decision = Events::default().with(Stream::Transfer(id), transfer.decide(command)?);
+    observers::check_unpaid(state, transfer)?;
     charge(state, request, Amount::ZERO, fee, &mut decision)?;
     burn_all(state, transfer, &reason, &mut decision)?;
     Ok(decision)

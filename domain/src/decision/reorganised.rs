@@ -1,9 +1,10 @@
 //! What follows when a reorganisation undoes a confirmed payment. Everything that it took is
 //! reserved again, until the chain has decided between the payment's transactions once more.
 
-use super::{Events, custody, holds, moves, payment::find, stuck};
+use super::{Events, custody, holds, moves, observers, payment::find, stuck};
 use crate::{
     Aggregate as _, Refusal, Rule, State, Stream, TransferId,
+    observation::ChainFact,
     transfer::{self, ConfirmedPayment, Transfer},
     wallet::{self, Coins, Funds, OutPoint, Reservation, ReservationRestored, Spent},
 };
@@ -80,8 +81,10 @@ fn change_outpoints(state: &State, coins: &Coins, txid: &str) -> BTreeSet<OutPoi
     free.chain(not_free).cloned().collect()
 }
 
-/// Records that the payment is so deep in its chain that no reorganisation is expected to undo it.
+/// Records that the payment is so deep in its chain that no reorganisation is expected to undo it. Its transaction is
+/// forgotten then, so observers must have seen it before. Otherwise a false confirmation would leave no trace.
 pub(super) fn settle(state: &State, id: TransferId) -> Result<Events, Refusal> {
     let events = find(state, id)?.decide(transfer::Command::Settle)?;
+    observers::check(state, ChainFact::Paid(id))?;
     Ok(Events::default().with(Stream::Transfer(id), events))
 }

@@ -2,10 +2,11 @@
 //! epoch: somebody opens it, the wallets' keys sign for it, and it is sealed with its totals or
 //! aborted. Here are the rules about who may do that.
 
-use super::{Events, custody};
+use super::{Events, custody, observers};
 use crate::{
     Aggregate as _, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
     charter::Role,
+    observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
 };
 
@@ -37,10 +38,12 @@ pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Result<Events, 
     }
 }
 
-/// Records that a wallet's key has signed. The caller has verified the signature.
+/// Records that a wallet's key has signed. The caller has verified the signature. Then the wallet
+/// counts, so observers must have seen what it holds.
 pub(super) fn prove(state: &State, proven: Proven) -> Result<Events, Refusal> {
     let key = custody::wallet(state, proven.wallet)?.holding()?.key;
     custody::key(state, key)?.active()?;
+    observers::check(state, ChainFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
     record(state, Command::Prove(proven))
 }
 

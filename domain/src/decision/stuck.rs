@@ -4,7 +4,7 @@
 //! transfers end because their transactions expired, or because others spent what they need.
 
 use super::{
-    Events, custody, freeze,
+    Events, custody, freeze, observers,
     payment::{burn, charge, check_attempt, find, find_request, fulfil, release},
 };
 use crate::{
@@ -85,6 +85,7 @@ pub(super) fn abandon(
     let fee = abandoned.fee;
     let transaction = abandoned.transaction.clone();
     let events = transfer.decide(transfer::Command::Abandon(abandoned))?;
+    observers::check_unpaid(state, transfer)?;
     let mut decision = Events::default().with(Stream::Transfer(id), events);
     charge(state, request, Amount::ZERO, fee, &mut decision)?;
     add_change(state, request.intent.wallet, change, &transaction, &mut decision)?;
@@ -102,6 +103,7 @@ pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> Result<Eve
         return Err(Refusal::new(Rule::TransferState, reason));
     }
     let events = transfer.decide(transfer::Command::Lapse(lapsed))?;
+    observers::check_unpaid(state, transfer)?;
     let mut decision = Events::default().with(Stream::Transfer(id), events);
     release(state, &request.intent, &mut decision)?;
     burn(state, request.proposal, "its transactions have expired", &mut decision)?;

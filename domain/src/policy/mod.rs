@@ -31,7 +31,7 @@ pub use compliance::{
 };
 pub use decision::{PolicyDecision, RuleVerdict, Valuation};
 pub use label::{Label, LabelError, is_hidden};
-pub use lint::{Finding, FindingKind, lint};
+pub use lint::{Finding, FindingKind, lint, lint_observers};
 pub use quantity::{CENTS, QuantityError, format_amount, parse_amount, places};
 pub use quorums::{Groups, Quorum, Quorums, Requirement};
 pub use rule::{PolicyRule, Scope, Threshold};

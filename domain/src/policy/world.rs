@@ -53,6 +53,11 @@ pub(super) fn cleared(max_age_s: u64) -> Demand {
     Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s })
 }
 
+/// So many observers must agree.
+pub(super) fn observers(count: u8) -> Demand {
+    Demand::Cleared(Cleared { check: Check::Observers(count), max_age_s: DAY })
+}
+
 pub(super) fn fee_cap(id: &str, asset: Asset, most: u128) -> PolicyRule {
     rule(id, FeeCap { asset, most: Amount::new(most) })
 }

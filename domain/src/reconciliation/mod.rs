@@ -10,6 +10,7 @@ use crate::{
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
+    observation::{ChainFact, Observations, Observed},
     policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -25,6 +26,8 @@ events! {
         DifferenceResolved = "reconciliation.difference-resolved";
         /// A quorum credited a client with what a chain has and the log lacks. The deposit follows.
         DifferenceCredited = "reconciliation.difference-credited";
+        /// An observer's own nodes show the same as the log, or compliance officers have seen that.
+        Observed = "reconciliation.observed";
     }
 }
 
@@ -76,7 +79,7 @@ pub struct DifferenceCredited {
     pub amount: Amount,
 }
 
-/// The open differences, and the gaps that people have explained.
+/// The open differences, the gaps that people have explained, and what observers agree about.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reconciliation {
     open: BTreeMap<DifferenceId, Difference>,
@@ -89,6 +92,7 @@ pub struct Reconciliation {
     resolved: BTreeSet<DifferenceId>,
     /// The height of the chain up to which a quorum has credited what a wallet had of an asset.
     credited: BTreeMap<WalletId, BTreeMap<Asset, u64>>,
+    pub observations: Observations,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -230,6 +234,7 @@ impl Reconciliation {
         let closed = self.open.remove(&id)?;
         self.about.remove(&closed.what.about());
         self.resolved.insert(id);
+        self.observations.forget(ChainFact::Difference(id));
         Some(closed)
     }
 }
@@ -290,6 +295,7 @@ impl Aggregate for Reconciliation {
                 let explained = (resolved.difference, what.gap());
                 self.explained.insert(what.about().to_string(), explained);
             }
+            ReconciliationEvent::Observed(observed) => self.observations.add(observed, time),
             // This explains no other difference, because the same amount can arrive again.
             ReconciliationEvent::DifferenceCredited(credited) => {
                 let Some(Difference { what, .. }) = self.close(credited.difference) else {

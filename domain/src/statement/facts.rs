@@ -1,4 +1,4 @@
-//! What price sources, the compliance server and people who vouch for reports sign.
+//! What price sources, the compliance server, observers and people who vouch for reports sign.
 
 use crate::{
     AccountId, Address, ClientId, Digest, LogId, Network, State, Timestamp,
@@ -7,11 +7,15 @@ use crate::{
     clients::{self, ClientStatus, ClientStatusSet},
     deposit::Deposit,
     lists::ListRead,
+    observation::ChainFact,
     price::Quote,
     subjects::{Command, Erased, ErasureDeferred, KeyDestroyed, Sealed},
     transfer::Transfer,
 };
-use std::{collections::BTreeSet, fmt::Write as _};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+};
 use uuid::Uuid;
 
 /// What the policy's price source signs with its Ed25519 key. It names no log, because one source
@@ -108,6 +112,18 @@ fn payment(state: &State, about: &About) -> String {
 fn count_and_hash(addresses: &BTreeSet<Address>) -> String {
     let lines = addresses.iter().map(|address| format!("{address}\n")).collect::<Vec<_>>().concat();
     format!("{}, one a line with SHA-256 {}", addresses.len(), Digest::of(lines.as_bytes()))
+}
+
+/// What an observer signs with its machine's key. Each fact comes with the hash of all that the log says about it
+/// ([`crate::fact_content`]).
+pub fn observation(log: LogId, signed: &Signed, contents: &BTreeMap<ChainFact, Digest>) -> String {
+    let mut text = "Strongroom observation, version 1\n\nMy own nodes show that\n".to_owned();
+    for (fact, content) in contents {
+        // Writing to a String does not fail.
+        let _ = writeln!(text, "- {fact} (SHA-256 {content})");
+    }
+    let Signed { machine, at, signature: _ } = signed;
+    text + &format!("By machine:    {machine}\nAt:            {at}\nLog:           {log}\n")
 }
 
 /// What a client signs with an address's key, to show that it is their own. It names nobody.

@@ -10,7 +10,9 @@ mod signer;
 
 pub use approval::{approval, question};
 pub(crate) use approval::{duration, escaped};
-pub use facts::{clearance, evidence, list_read, ownership, personal_data, price, standing};
+pub use facts::{
+    clearance, evidence, list_read, observation, ownership, personal_data, price, standing,
+};
 pub use founding::{founding, resumption};
 pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, reserve_proof, spend_proof, visit,

@@ -11,6 +11,7 @@ use crate::{
     golden::same_text,
     governance::{proposal_id, propose},
     names::*,
+    observers::with_observers,
     policy::enact,
 };
 use strongroom_domain::{
@@ -516,4 +517,17 @@ fn the_log_has_an_invoice_as_its_payee_wrote_it() {
     let events = book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
     let text = String::from_utf8(events[0].encode().unwrap()).unwrap();
     same_text("transfer.requested-by-invoice.v1.txt", &text);
+}
+
+/// Nobody else can see what it has, so they could never agree.
+#[test]
+fn observers_are_not_asked_about_our_own_node() {
+    let mut book = with_observers(paid_to_node());
+    receive(&mut book, 3, HOUSE_IN_NODE, 400_000).unwrap();
+    assert_eq!(node_has(&book), 400_000);
+    book.put(ask(&book, 2, invoiced(&book, 2, 3_600))).unwrap();
+    book.approve(transfer_proposal(2), &[ANN, BEN]);
+    authorise(&mut book, 2);
+    let lapsed = Lapsed { block: block(9) };
+    book.put(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
 }

@@ -36,6 +36,7 @@ mod labels;
 mod lightning;
 mod lists;
 mod names;
+mod observers;
 mod officers;
 mod own_clock;
 mod payment;

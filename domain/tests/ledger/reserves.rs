@@ -85,7 +85,7 @@ fn committed() -> Book {
 }
 
 /// As [`committed`], after the server has looked at each wallet's chain.
-fn looked_at() -> Book {
+pub(crate) fn looked_at() -> Book {
     let mut book = committed();
     for wallet in [LTC_WALLET, ETH_WALLET] {
         book.put(Command::CountReserves(counted(&book, wallet, MONEY, 0))).unwrap();

@@ -2,7 +2,10 @@
 //! the policy says, and pay nobody else. A token can't leave an address without native coins for the
 //! fee. So the institution's gas account first sends some there.
 
-use crate::{book::*, commands::*, forgetting::forget, names::*, policy::enact, tokens};
+use crate::{
+    book::*, commands::*, forgetting::forget, names::*, observers::with_observers, policy::enact,
+    tokens,
+};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, Intent, KeyId,
     Network, ProposalId, Rule, Spends, TransferId, WalletId,
@@ -358,4 +361,21 @@ fn small_utxos_are_joined_into_one_change_output() {
     assert_eq!((left.len(), left[0].amount.units()), (1, 1_799_500));
     assert_eq!(left[0].path.branch, Branch::Change);
     assert_eq!(total(&book, LTC_ACCOUNT), 1_799_500);
+}
+
+/// A move that is made twice pays nobody.
+#[test]
+fn observers_are_not_asked_about_a_failed_move() {
+    let mut unobserved = ready();
+    coins(&mut unobserved, 2, 50_000);
+    let mut book = with_observers(unobserved);
+    let transfer = transfer(1);
+    book.put(Command::RequestMove(requested(transfer, ETH, 50_000, 1_000))).unwrap();
+    let signers = vec![signer(1), signer(3)];
+    let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
+    let spends = Spends::AccountNonce(at(&book, CLIENT_AT).lowest_nonce());
+    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
+    book.put(signed(1, 1)).unwrap();
+    book.put(fail_on_chain(1, 1)).unwrap();
+    assert_eq!(book.state.transfers[&transfer].name(), "failed");
 }

@@ -64,7 +64,8 @@ pub static DEPOSITS: Report = Report {
         Column::one_of(
             "state",
             &["confirming", "checking", "credited", "returned", "surrendered", "reorganised"],
-            "`confirming`: waits for more blocks. `checking`: waits for compliance. `credited`: the client has the money. \
+            "`confirming`: waits for more blocks. `checking`: waits for observers or compliance. \
+             `credited`: the client has the money. \
              `returned`, `surrendered`: compliance officers decided that it goes back, or to an authority. \
              `reorganised`: the blockchain dropped the payment again.",
         )

@@ -53,6 +53,7 @@ pub static DIFFERENCES: Report = Report {
                 &[&credited.difference],
                 json!({ "resolved_at": happened.time, "proposal": credited.proposal }),
             ),
+            ReconciliationEvent::Observed(_) => Ok(()),
         }
     },
 };

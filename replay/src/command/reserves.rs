@@ -7,7 +7,10 @@ use crate::output::{Output, Progress, print_line, print_result};
 use crate::pins::{Pins, open};
 use clap::Args;
 use serde_json::json;
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 use strongroom_domain::{Amount, Digest};
 use strongroom_private_reserves::Commitments;
 use strongroom_replay::{
@@ -174,8 +177,15 @@ fn print_epoch(proof: &EpochProof) {
             "{network}  after blocks {first} to {last}: look up when they were found"
         ));
     }
+    for count in proof.observers.values().collect::<BTreeSet<_>>() {
+        let wallets = proof.observers.values().filter(|demanded| *demanded == count).count();
+        print_line(&format!(
+            "observers     the policy demanded {count} for {wallets} of the wallets, and so many agreed"
+        ));
+    }
     for gap in &proof.on_their_way {
-        print_gap(gap, |amount| proof.tokens.quantity(amount, gap.asset));
+        let is_observed = proof.observers.contains_key(&gap.wallet);
+        print_gap(gap, is_observed, |amount| proof.tokens.quantity(amount, gap.asset));
     }
     print_line(&format!("root          {}", proof.root));
     if let Some(commitments) = proof.hidden {
@@ -192,7 +202,7 @@ fn print_epoch(proof: &EpochProof) {
 }
 
 /// Shows why a wallet can count for more than it had on the blockchain.
-fn print_gap(gap: &WalletGap, show: impl Fn(Amount) -> String) {
+fn print_gap(gap: &WalletGap, is_observed: bool, show: impl Fn(Amount) -> String) {
     print_line(&format!(
         "NOTE wallet {} had {} by the log, but {} on the blockchain after block {}. On their way:",
         gap.wallet,
@@ -205,6 +215,11 @@ fn print_gap(gap: &WalletGap, show: impl Fn(Amount) -> String) {
     }
     if !gap.unexplained.is_zero() {
         let rest = show(gap.unexplained);
-        print_line(&format!("  {rest}  UNEXPLAINED: ask the institution where it was"));
+        let remark = if is_observed {
+            "observers saw with their own nodes that the wallet holds what it counts for"
+        } else {
+            "UNEXPLAINED: ask the institution where it was"
+        };
+        print_line(&format!("  {rest}  {remark}"));
     }
 }

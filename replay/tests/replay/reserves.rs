@@ -11,6 +11,7 @@ use crate::python::script;
 use crate::witnesses::{cosigned, files, tree};
 use crate::witnessing::receipt;
 use crate::world::{CLIENT, ETH, LOG, LTC, OFFICER, Side, World, block, question, read, transfer};
+use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::Value;
 use std::{
     collections::BTreeMap,
@@ -19,8 +20,14 @@ use std::{
 };
 use strongroom_chains::{Context, SignedTx, messages, wallet_lines};
 use strongroom_domain::{
-    AccountId, Amount, Asset, Command, DepositId, Digest, Event, Position, State, Token,
+    AccountId, Amount, Asset, Bytes, Command, DepositId, Digest, Event, PersonId, Position, State,
+    Token,
+    charter::{Machine, PeopleChange, Role, Signed},
+    clearance::Check,
     deposit::{DepositSeen, Origin},
+    fact_content,
+    observation::{ChainFact, Observation},
+    policy::{Cleared, Demand, PolicyRule, Scope},
     proposal::{ProveReserves, Subject},
     reserves::{
         Claims, Committed, Counted, Epoch, EpochClaims, HeldAsset, OnChain, Proven, ReservesEvent,
@@ -330,6 +337,53 @@ async fn an_auditor_learns_that_a_wallet_lacks_earlier_arrivals() {
     assert!(output.contains(&expected) && output.matches("NOTE wallet").count() == 1, "{output}");
     assert!(output.contains("0.000000000000700000 ETH (700000 wei)  UNEXPLAINED"), "{output}");
     assert!(output.contains("ethereum-dev  after blocks 9 to 9"), "{output}");
+}
+
+#[tokio::test]
+async fn a_wallet_that_observers_saw_is_not_unexplained() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("log.db");
+    let mut world = funded(&log).await;
+    open_epoch(&mut world).await;
+    world.see(ETH, 8, MONEY).await.unwrap();
+    world.credit(ETH, 8).await.unwrap();
+    count_wallets(&mut world, 0).await;
+    let machine = PersonId(Uuid::from_u128(0xc0));
+    let key = SigningKey::from_bytes(&[0xc0; 32]);
+    demand_observer(&mut world, machine, &key).await;
+
+    let facts = [LTC, ETH].map(|side| ChainFact::Reserve { epoch: 1, wallet: side.wallet() });
+    let contents = facts.map(|fact| (fact, fact_content(&world.state, fact).unwrap()));
+    let mut signed = Signed { machine, at: world.now(), signature: Bytes::default() };
+    let text = statement::observation(LOG, &signed, &contents.into());
+    signed.signature = Bytes(key.sign(text.as_bytes()).to_bytes().to_vec());
+    world.act(Command::Observe(Observation { facts: facts.into(), signed })).await.unwrap();
+    let output = seal_and_derive(world, &log).await;
+    assert!(output.contains("the policy demanded 1 for 2 of the wallets"), "{output}");
+    assert!(output.contains("(700000 wei)  observers saw"), "{output}");
+    assert!(!output.contains("UNEXPLAINED"), "{output}");
+}
+
+/// Enrols an observer, and lets the policy demand it for everything.
+async fn demand_observer(world: &mut World, id: PersonId, key: &SigningKey) {
+    let machine = Machine {
+        id,
+        key: Bytes(key.verifying_key().to_bytes().to_vec()),
+        roles: [Role::Observer].into(),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at: world.now().plus_seconds(1_000_000),
+    };
+    agree(world, Subject::People(PeopleChange::EnrolMachine(machine))).await;
+    let mut policy = world.state.charter.in_force().unwrap().policy.clone();
+    policy.version += 1;
+    policy.rules.push(PolicyRule {
+        id: "observed".to_owned().try_into().unwrap(),
+        scope: Scope::default(),
+        demand: Demand::Cleared(Cleared { check: Check::Observers(1), max_age_s: 86_400 }),
+    });
+    let proposal = agree(world, Subject::PolicyChange(policy)).await;
+    world.act(Command::EnactPolicy { proposal }).await.unwrap();
 }
 
 /// Lets all keys sign, seals the epoch, and returns what an auditor reads.

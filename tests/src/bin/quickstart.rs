@@ -18,7 +18,7 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Args, Parser, Subcommand};
-use strongroom_domain::{Asset, FundsModel, Network, key::Protocol};
+use strongroom_domain::{Asset, FundsModel, Network, key::Protocol, observation::ChainFact};
 use strongroom_tests::deployment::{ComplianceServer, Deployment, Desk, Networks};
 use strongroom_tests::invitations::Newcomers;
 use strongroom_tests::journey::{Custody, Payment, amounts, text};
@@ -111,6 +111,7 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     println!("   charter   3 approvers (2 must agree), 1 initiator, 1 auditor");
     println!("   genesis   {} (pinned by every signer)", strongroom.desk.institution.genesis);
     println!("   server    {}", strongroom.server.url());
+    start_observer(&mut strongroom);
 
     println!("== 2. A withdrawal on Litecoin (about 15 s)");
     let (payment, litecoin) = withdrawal(&strongroom, Network::LITECOIN_REGTEST, "Aurora Capital");
@@ -160,6 +161,15 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
         attend_until_interrupt(&strongroom);
     }
     strongroom.stop();
+}
+
+/// Starts an observer, without whose signature no deposit is credited. It asks the nodes as often as the server does.
+fn start_observer(strongroom: &mut Deployment) {
+    strongroom.enrol_observer("poll_ms = 200");
+    strongroom.observer().start();
+    println!(
+        "   observer  another program, which must see each deposit on its chain (observers:1)"
+    );
 }
 
 /// Calls `make`, which knows how to build the programs of the later steps.
@@ -398,6 +408,7 @@ fn receipts(strongroom: &Deployment, paid: &[String]) {
 fn reserves(strongroom: &mut Deployment) {
     println!("== 8. A proof of reserves, checked by a client with Python (about 20 s)");
     let (folder, file) = strongroom.prove_reserves();
+    report_observations(strongroom);
     println!("   folder    {}", folder.display());
     let mut check = Command::new("python3");
     check.arg(folder.join("check.py")).arg(&file).arg(folder.join("epoch.receipt"));
@@ -406,6 +417,15 @@ fn reserves(strongroom: &mut Deployment) {
     assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
     println!("   check     python3 check.py {}", file.display());
     report.lines().for_each(|line| println!("      {line}"));
+}
+
+/// Says what the observer has signed, according to the log.
+fn report_observations(strongroom: &Deployment) {
+    let facts = strongroom.observed_facts();
+    let deposits = facts.iter().filter(|fact| matches!(fact, ChainFact::Deposit(_))).count();
+    let wallets = facts.iter().filter(|fact| matches!(fact, ChainFact::Reserve { .. })).count();
+    assert!(deposits > 0 && wallets > 0, "the observer must have signed: {facts:?}");
+    println!("   observer  confirmed {deposits} deposits, and the reserves of {wallets} wallets");
 }
 
 /// Shows what a sanctions list stops. The compliance server runs as long as its handle exists.

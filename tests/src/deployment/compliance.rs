@@ -32,17 +32,38 @@ fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
-/// `compliance.toml`
-fn settings(deployment: &Deployment, machine: Uuid, lei: &str, port: u16) -> String {
+/// Creates a key in this folder, and enrols a machine with it. Returns the first lines of the machine's configuration.
+pub(super) fn enrol_machine(deployment: &Deployment, folder: &Path, role: &str) -> String {
+    let desk = &deployment.desk;
+    std::fs::create_dir_all(folder).expect("a folder");
+    let key = folder.join("key");
+    let passphrase = folder.join("passphrase");
+    write_private(&passphrase, random_text());
+    let mut new = desk.programs.server();
+    new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
+    let public: Value = serde_json::from_str(&run(&new)).expect("JSON");
+
+    let machine = Uuid::new_v4();
+    desk.change_people(&json!({ "enrol-machine": {
+        "id": machine, "key": public["public_key"], "roles": [role], "scopes": [],
+        "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
+    }}));
     let server = deployment.server.page("");
-    let genesis = &deployment.desk.institution.genesis;
+    let genesis = &desk.institution.genesis;
+    format!(
+        "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nmachine = \"{machine}\"\nkey = \"key\"\n\
+         passphrase_file = \"passphrase\"\n"
+    )
+}
+
+/// `compliance.toml`, which begins with the lines in `identity`.
+fn settings(deployment: &Deployment, identity: &str, lei: &str, port: u16) -> String {
     let node = &deployment.networks.ethereum;
     let host = format!("127.0.0.1:{}", free_port());
     let network = node.network();
     let url = node.url();
     format!(
-        "data = \"data\"\nserver = \"{server}\"\ngenesis = \"{genesis}\"\nmachine = \"{machine}\"\nkey = \"key\"\n\
-         passphrase_file = \"passphrase\"\n\n[pages]\nlisten = \"127.0.0.1:{port}\"\n\n[travel_rule]\n\
+        "{identity}\n[pages]\nlisten = \"127.0.0.1:{port}\"\n\n[travel_rule]\n\
          listen = \"{host}\"\nhost = \"{host}\"\nname = \"Example Bank\"\nlei = \"{lei}\"\ncountry = \"AT\"\n\
          certificate = \"travel.pem\"\nkey = \"travel.key\"\n\n[oracle.{network}]\nurl = \"{url}\"\n\
          contract = \"{ORACLE}\"\n"
@@ -55,23 +76,11 @@ impl ComplianceServer {
     pub fn start(deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
         let folder = deployment.root.join("compliance");
-        std::fs::create_dir_all(&folder).expect("a folder");
-        let key = folder.join("key");
-        let passphrase = folder.join("passphrase");
-        write_private(&passphrase, random_text());
-        let mut new = desk.programs.server();
-        new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
-        let public: Value = serde_json::from_str(&run(&new)).expect("JSON");
-
-        let machine = Uuid::new_v4();
+        let identity = enrol_machine(deployment, &folder, "compliance");
         let port = free_port();
-        desk.change_people(&json!({ "enrol-machine": {
-            "id": machine, "key": public["public_key"], "roles": ["compliance"], "scopes": [],
-            "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
-        }}));
         let config = folder.join("compliance.toml");
         let programs = desk.programs.clone();
-        std::fs::write(&config, settings(deployment, machine, lei, port)).expect("a file");
+        std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
         let list = folder.join("own.csv");
         std::fs::write(&list, format!("address,reason\n{listed},an example\n")).expect("a file");
         told(&programs, &config, &["lists", "import", "own", &list.display().to_string()]);

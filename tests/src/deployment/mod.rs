@@ -22,6 +22,7 @@ mod gate;
 mod hsm;
 mod institution;
 mod networks;
+mod observer;
 mod outside;
 mod programs;
 mod regulator;
@@ -36,6 +37,7 @@ pub use gate::GateProcess;
 pub use hsm::Hsm;
 pub use institution::{APPROVERS, Institution, Person, WAITS_ABOVE, WAITS_S};
 pub use networks::Networks;
+pub use observer::ObserverProcess;
 pub use outside::OutsideWitness;
 pub use programs::Programs;
 pub use regulator::Regulator;
@@ -59,6 +61,8 @@ pub struct Deployment {
     pub server: ServerProcess,
     /// Only with Lightning.
     pub gate: Option<GateProcess>,
+    /// Only after [`Self::enrol_observer`].
+    observer: Option<ObserverProcess>,
 }
 
 impl Deployment {
@@ -103,7 +107,7 @@ impl Deployment {
         let on = networks.all();
         let desk = Desk { programs, institution, url: server.url(), signers: ids, networks: on };
         desk.save(&root);
-        let mut deployment = Self { root, desk, networks, signers, server, gate };
+        let mut deployment = Self { root, desk, networks, signers, server, gate, observer: None };
         deployment.server.start();
         deployment.assert_ours();
         deployment
@@ -136,11 +140,29 @@ impl Deployment {
     fn restart_with_bitcoin(&mut self) {
         if let Some(node) = &self.networks.bitcoin {
             self.server.add(&node.configuration());
-            self.server.stop();
-            self.server.start();
+            if let Some(observer) = &self.observer {
+                observer.add(&node.configuration());
+            }
+            self.restart_server(|_| ());
             self.desk.networks = self.networks.all();
             self.desk.save(&self.root);
         }
+    }
+
+    /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is restarted too, because it
+    /// pauses for ten seconds after the server has not answered.
+    pub fn restart_server<T>(&mut self, meanwhile: impl FnOnce(&Self) -> T) -> T {
+        let is_observed = self.observer.as_ref().is_some_and(ObserverProcess::is_running);
+        if is_observed {
+            self.observer().kill();
+        }
+        self.server.stop();
+        let result = meanwhile(self);
+        self.server.start();
+        if is_observed {
+            self.observer().launch();
+        }
+        result
     }
 
     /// The gate beside the Lightning node.
@@ -148,8 +170,11 @@ impl Deployment {
         self.gate.as_mut().expect("start the networks with Lightning")
     }
 
-    /// Stops every process cleanly.
+    /// Kills the observer, and stops every other process cleanly.
     pub fn stop(&mut self) {
+        if let Some(observer) = &mut self.observer {
+            observer.kill();
+        }
         self.server.stop();
         if let Some(gate) = &mut self.gate {
             gate.stop();

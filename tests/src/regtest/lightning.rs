@@ -57,7 +57,7 @@ pub struct LightningNetwork {
     /// The outside world. It can pay and receive.
     pub payee: Lnd,
     /// Dropped after the nodes, because fields are dropped in their order.
-    _turn: Turn,
+    turn: Option<Turn>,
 }
 
 /// An invoice whose payment waits until the payee decides.
@@ -92,7 +92,12 @@ impl LightningNetwork {
         for node in [&ours, &router, &payee] {
             until("a node knows both channels", || knows_channels(node));
         }
-        Self { ours, router, payee, _turn: turn }
+        Self { ours, router, payee, turn: Some(turn) }
+    }
+
+    /// Lets the next network start, because this one will only wait from now on.
+    pub fn end_turn(&mut self) {
+        self.turn = None;
     }
 
     /// Makes an invoice of the payee.

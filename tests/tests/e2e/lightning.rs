@@ -361,7 +361,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
     // The last order may take effect until ten minutes after its end.
     const ENDS_WITHIN: Duration = Duration::from_mins(15);
     let root = tempfile::tempdir().unwrap();
-    let house = House::found(root.path());
+    let mut house = House::found(root.path());
     let (_, _, fee_cap) = amounts(NETWORK);
     // lnd keeps a hundredth of the channel. Any route costs more than 1.
     let too_much = house.deposited - PAID;
@@ -375,6 +375,7 @@ fn a_payment_that_the_node_cannot_make_says_why() {
         house.waits_for(&transfer, reason);
         (invoice, transfer)
     });
+    house.strongroom.networks.lightning_mut().end_turn();
     let client = house.strongroom.desk.initiator();
     let is_told = |alarms: &Value| alarms.to_string().contains("open a channel");
     client.wait("/alarms", TIMEOUT, is_told);

@@ -42,6 +42,8 @@ mod multisig;
 #[cfg(test)]
 mod nodes;
 #[cfg(test)]
+mod observers;
+#[cfg(test)]
 mod overload;
 #[cfg(test)]
 mod regulator;

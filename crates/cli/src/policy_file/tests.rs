@@ -84,6 +84,28 @@ fn the_allowlist_can_have_everybody_on_lightning() {
     assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_err());
 }
 
+/// A policy file with only a rule for observers.
+const OBSERVED: &str = "schema = 1\nproposals-stay-open = \"24h\"\n\
+                        [[rule]]\nid = \"observed\"\ncleared = { check = \"observers:2\" }\n";
+
+#[test]
+fn a_rule_for_observers_needs_no_max_age() {
+    let policy = read(OBSERVED, 1).unwrap();
+    let text = write(&policy).unwrap();
+    assert!(text.contains("observers:2") && !text.contains("max-age"), "{text}");
+    assert_eq!(read(&text, 1).unwrap(), policy);
+}
+
+/// A stolen server can invent a client, and a deposit has no destination.
+#[test]
+fn a_rule_for_observers_names_no_clients_or_destinations() {
+    let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";
+    for scope in [clients, "destinations = [\"exchange\"]"] {
+        let error = read(&format!("{OBSERVED}{scope}\n"), 1).unwrap_err();
+        assert!(error.to_string().contains("observers look at wallets"), "{error}");
+    }
+}
+
 #[test]
 fn errors_say_what_is_wrong_and_what_would_be_right() {
     let head = "schema = 1\nproposals-stay-open = \"24h\"\n";

@@ -13,6 +13,7 @@ mod idempotency;
 mod ledger_cli;
 mod limits;
 mod log;
+mod observers;
 mod pages;
 mod policy_cli;
 #[path = "../../../../tests/src/postgres.rs"]

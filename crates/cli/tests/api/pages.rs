@@ -218,7 +218,7 @@ async fn an_administrator_begins_at_the_page_about_security() {
 }
 
 /// The proposal of this kind that a form without fields sends.
-fn proposal(page: &str, kind: &str) -> Value {
+pub(crate) fn proposal(page: &str, kind: &str) -> Value {
     let (_, form) = page.split_once(&format!("data-kind=\"{kind}\" data-question=\"")).unwrap();
     let (question, _) = form.split_once('"').unwrap();
     let question: Value = serde_json::from_str(&question.replace("&quot;", "\"")).unwrap();

@@ -95,7 +95,7 @@ async fn each_kind_of_proposal_needs_a_permission_of_its_own() {
         assert_eq!(is_refused, !policy.permits(&caller("ian"), &name), "{answer:?}");
         refused_kinds += usize::from(is_refused);
     }
-    assert_eq!(refused_kinds, 5, "compliance officers propose these");
+    assert_eq!(refused_kinds, 6, "compliance officers propose these");
     server.stop().await;
 }
 
@@ -200,6 +200,7 @@ fn needs_no_key(path: &str) -> bool {
         ["/sign", "/preview", "/resend", "/sign-in/", "/enrolment", "/session/", "/passkeys"];
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
         || path.ends_with("/recovery-codes")
+        || path.ends_with("/unread-blocks")
 }
 
 #[tokio::test]

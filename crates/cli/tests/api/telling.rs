@@ -6,12 +6,12 @@ use serde_json::{Value, json};
 use standardwebhooks::Webhook;
 use tokio::sync::mpsc;
 
-const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
+pub(crate) const SECRET: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
 
-type Came = (HeaderMap, Value);
+pub(crate) type Came = (HeaderMap, Value);
 
 /// Receives messages, and verifies them with somebody else's code.
-async fn receiver() -> (String, mpsc::UnboundedReceiver<Came>) {
+pub(crate) async fn receiver() -> (String, mpsc::UnboundedReceiver<Came>) {
     let (sender, came) = mpsc::unbounded_channel();
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let url = format!("http://{}/hook", listener.local_addr().unwrap());

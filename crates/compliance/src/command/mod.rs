@@ -15,7 +15,7 @@ use strongroom_client::{Say, read_file};
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{
     import,
-    server::{Config, failed, serve},
+    server::{Config, failed, observe, serve},
 };
 
 #[derive(Subcommand)]
@@ -55,6 +55,20 @@ pub struct ConfigPlace {
     /// The compliance server's configuration file (TOML).
     #[arg(long, default_value = "compliance.toml")]
     pub config: PathBuf,
+}
+
+// The arguments of `strongroom observe`.
+#[derive(Args)]
+pub struct ObserveCommand {
+    /// The configuration file (TOML), in the compliance server's form. It must have `[[nodes]]`.
+    #[arg(long, default_value = "compliance.toml")]
+    pub config: PathBuf,
+}
+
+impl ObserveCommand {
+    pub fn run(&self) -> Result<()> {
+        observe(&Config::read(&self.config)?)
+    }
 }
 
 impl ComplianceCommand {

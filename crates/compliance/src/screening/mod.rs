@@ -165,7 +165,14 @@ impl Screening {
         let Ok(ClearanceStatus::Waits(waits)) = clearing else { return None };
         waits.into_iter().find_map(|(check, on)| match (check, on) {
             (Check::Service(name), Party::Service) => Some(name),
-            (Check::Service(_) | Check::TravelRule | Check::Ownership | Check::Lists, _) => None,
+            (
+                Check::Service(_)
+                | Check::TravelRule
+                | Check::Ownership
+                | Check::Lists
+                | Check::Observers(_),
+                _,
+            ) => None,
         })
     }
 

@@ -9,7 +9,11 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_api::{clock, config::Logging};
+use strongroom_api::{
+    clock,
+    config::{Logging, NodeConfig},
+    webhooks::WebhookConfig,
+};
 use strongroom_client::{cant_read, read_file};
 use strongroom_domain::{Address, Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
@@ -19,12 +23,13 @@ use strongroom_store::LogLocation;
 use super::{failed, site::PagesConfig};
 use crate::{
     Custody, NameIndex, VerifiedLog,
+    observer::ObserverSettings,
     private::{Erasure, Store, open_tables},
     read_copy,
     travel::{Ids, Institution, Post, TravelRuleParts, TravelRuleService},
 };
 
-/// `compliance.toml`. `data`, `key` and `passphrase_file` can be relative to its folder.
+/// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Config {
@@ -34,7 +39,7 @@ pub(crate) struct Config {
     pub(super) server: String,
     /// The hash of the log's first entry.
     pub(super) genesis: Digest,
-    /// This server's id in the charter: a machine with the role compliance.
+    /// This server's id in the charter: a machine with the role compliance, observer, or both.
     pub(super) machine: PersonId,
     /// The directory of its key, which `strongroom key new` created.
     pub(crate) key: PathBuf,
@@ -60,6 +65,14 @@ pub(crate) struct Config {
     pub(super) download_lists: bool,
     /// Messages to and from other institutions. Without it, none are exchanged.
     pub(crate) travel_rule: Option<TravelConfig>,
+    /// The observer's own node for each network, as in `strongroom.toml`. Without any, no observer runs.
+    #[serde(default)]
+    pub(super) nodes: Vec<NodeConfig>,
+    #[serde(default)]
+    pub(super) observer: ObserverSettings,
+    /// The receivers of this program's alarms, as in `strongroom.toml`. They get no events of the log.
+    #[serde(default)]
+    pub(super) webhooks: Vec<WebhookConfig>,
     #[serde(default)]
     pub(super) pages: PagesConfig,
     #[serde(default)]
@@ -99,6 +112,12 @@ impl Config {
         let own = [&mut config.data, &mut config.key, &mut config.passphrase_file];
         for path in own.into_iter().chain(travel.into_iter().flatten()) {
             *path = folder.join(&*path);
+        }
+        for node in &mut config.nodes {
+            node.below(folder);
+        }
+        for webhook in &mut config.webhooks {
+            webhook.below(folder);
         }
         Ok(config)
     }

@@ -1,24 +1,24 @@
 //! Starts the compliance server: its jobs, the pages of compliance officers, and the port for other institutions.
 
 mod config;
+mod log_watch;
 mod site;
 pub mod travel;
 
 pub(crate) use config::{Config, TravelConfig};
+pub(crate) use log_watch::observe;
 
 use std::{fmt::Display, net::SocketAddr, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow};
 use reqwest::redirect::Policy;
 use strongroom_api::connections::stop_signal;
-use strongroom_client::approval_key::ApprovalKey;
-use strongroom_job_worker::Worker;
-use strongroom_secrets::{outlive_terminal, read_secret, read_secret_text};
+use strongroom_secrets::{read_secret, read_secret_text};
 use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::timeout};
 
-use self::{config::ServiceConfig, site::SiteParts};
+use self::{config::ServiceConfig, log_watch::LogWatch, site::SiteParts};
 use crate::{
-    Custody, Lists, NameIndex, NameWatch, PersonalDataJob, Settings,
+    Lists, NameIndex, NameWatch, PersonalDataJob,
     pages::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
     travel::{TravelRule, TravelRuleService},
@@ -60,22 +60,13 @@ struct Jobs {
 }
 
 pub(crate) fn serve(config: &Config) -> Result<()> {
-    config.log.init();
-    outlive_terminal().map_err(failed)?;
     let folder = config.lists()?;
     let passphrase = read_secret(&config.passphrase_file)?;
-    let key = ApprovalKey::open(&config.key, &passphrase)?;
-    let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
     let download = config.download_lists.then(reqwest::Client::new);
-    let data = config.data.clone();
-    let server = config.server.clone();
-    let genesis = config.genesis;
-    let machine = config.machine;
-    let custody = Custody::open(Settings { data, server, genesis, machine, sign });
-    let custody = custody.map_err(failed)?;
     // The log says what was erased, so it is read before the private store is opened. Otherwise a restored backup would
     // bring erased data back.
-    custody.catch_up().map_err(failed)?;
+    let log_watch = LogWatch::open(config, &passphrase).map_err(failed)?;
+    let custody = log_watch.custody.clone();
     // Connections to databases and Vault have runtimes of their own, which must not end inside the one below. So the
     // store is created first, and dropped last.
     let store = Arc::new(config.store(custody.read(|state| state.subjects.erased().collect()))?);
@@ -114,7 +105,7 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
         NameWatch { index, custody: custody.clone(), store: Arc::clone(&store), folder: data };
     let lists = Lists { custody, folder, download };
     let jobs = Jobs { lists, personal_data, names, screening };
-    runtime.block_on(run(jobs, travel, config.pages.listen, site))
+    runtime.block_on(run(&log_watch, jobs, travel, config.pages.listen, site))
 }
 
 async fn listen(address: SocketAddr) -> Result<TcpListener> {
@@ -123,6 +114,7 @@ async fn listen(address: SocketAddr) -> Result<TcpListener> {
 }
 
 async fn run(
+    log_watch: &LogWatch<'_>,
     jobs: Jobs,
     travel: Option<(SocketAddr, TravelRuleService)>,
     address: SocketAddr,
@@ -130,7 +122,7 @@ async fn run(
 ) -> Result<()> {
     let stop_requested = stop_signal().map_err(failed)?;
     let Jobs { lists, personal_data, names, screening } = jobs;
-    let mut worker = Worker::new(&lists.custody);
+    let mut worker = log_watch.start().await.map_err(failed)?;
     worker.start(lists);
     worker.start(personal_data);
     worker.start(names);
@@ -162,7 +154,7 @@ async fn run(
     // Open requests have some seconds.
     let _ = timeout(FINISH_TIMEOUT, async { while serving.join_next().await.is_some() {} }).await;
     // The worker stops last, because open requests can still give it tasks.
-    worker.stop().await;
+    log_watch.stop(worker).await;
     ended
 }
 

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use strongroom_chains::tron::Quote;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
 use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Network, Token, Tokens};
+use strongroom_domain::{Address, Network, Timestamp, Token, Tokens};
 
 use crate::identity::ChainIdentity;
 use crate::port::{Answer, Block, Holdings, IsOurs};
@@ -121,6 +121,13 @@ impl ChainNode for TronNode {
         is_ours: IsOurs<'a>,
     ) -> Answer<'a, Option<Block>> {
         Box::pin(self.payments_to_us(height, tokens, is_ours))
+    }
+
+    fn final_time(&self) -> Answer<'_, Option<Timestamp>> {
+        Box::pin(async move {
+            let time_ms = self.last_block().await?.time_ms();
+            Ok(Some(Timestamp::from_micros(time_ms.saturating_mul(1_000))))
+        })
     }
 
     fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {

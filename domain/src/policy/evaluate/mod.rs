@@ -88,7 +88,7 @@ impl Policy {
         // One officer or a stolen server can lower a client's class. So the rules that apply to every class must ask
         // for a valid quorum on their own, which a built-in rule checks with this second set.
         let mut require_for_all_classes = Vec::new();
-        for rule in &self.rules {
+        for rule in self.rules.iter().filter(|rule| rule.observers().is_none()) {
             let Some(answer) = evaluation.evaluate_rule(rule) else { continue };
             if answer.passed {
                 require.extend(answer.require.iter().cloned());

@@ -1,7 +1,7 @@
 //! Finds what people should know about a policy before they vote on it: rules without effect,
 //! contradictions, and holes. [`Policy::check`] refuses invalid policies.
 
-use super::{Groups, Kind, Label, Policy, PolicyRule, Quorums, Scope};
+use super::{Groups, Kind, Label, Policy, PolicyRule, Quorums, Scope, Threshold};
 use crate::{Asset, Network};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -25,7 +25,7 @@ pub enum FindingKind {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finding {
-    /// The rule's id, or `token-` and a symbol.
+    /// The rule's id, `token-` and a symbol, or `network-` and a name.
     pub rule: Label,
     pub kind: FindingKind,
     pub reason: String,
@@ -59,6 +59,37 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<Finding> {
     }
     findings.extend(similar_tokens(policy));
     findings.into_iter().collect()
+}
+
+/// Finds networks on which the server is believed, and rules that need every observer. `enrolled` is the number of
+/// observers in the charter, if it is known.
+pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    // A limit on the value leaves only small deposits to the server. Any other scope leaves whole wallets or assets.
+    let is_observed = |network: &Network| {
+        let whole_network = Scope { networks: [*network].into(), ..Scope::default() };
+        policy.observer_rules().any(|(rule, _)| {
+            let over = rule.scope.over.filter(|over| matches!(over, Threshold::Amount { .. }));
+            Scope { over, ..rule.scope.clone() }.covers(&whole_network)
+        })
+    };
+    // Development chains have no usual speed, and neither has a node of ours.
+    let public_networks =
+        policy.confirmations.keys().filter(|network| network.seconds_for(1).is_some());
+    for network in public_networks.filter(|network| !is_observed(network)) {
+        let Ok(rule) = Label::try_from(format!("network-{network}")) else { continue };
+        let reason = format!(
+            "a stolen server can invent deposits on {network}: add a rule with the check `observers:1` for all of it"
+        );
+        findings.push(Finding { rule, kind: FindingKind::Hole, reason });
+    }
+    for (rule, count) in policy.observer_rules() {
+        if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
+            let reason = "deposits wait whenever one observer is away: enrol another".to_owned();
+            findings.push(Finding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
+        }
+    }
+    findings
 }
 
 /// Finds tokens of one network whose symbols look alike: `usdc` and `usdce`, or `dai` and `da1`.
@@ -119,6 +150,10 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     let scope_assets = assets(policy, scope);
     if scope_assets.is_empty() {
         return Some("none of its assets is on one of its networks".to_owned());
+    }
+    // Observers also look at deposits, so their rules need neither a destination nor a permit.
+    if rule.observers().is_some() {
+        return None;
     }
     let destinations = policy.destinations.iter().filter(|destination| {
         scope.destinations.is_empty() || scope.destinations.contains(&destination.label)

@@ -126,3 +126,38 @@ fn a_permit_without_a_limit_is_a_hole() {
     assert!(found(&everything).iter().all(|(_, kind)| *kind == FindingKind::Hole));
     assert!(!found(&everything).is_empty());
 }
+
+/// Returns the names of the holes that concern observers.
+fn observer_holes(policy: &Policy, enrolled: Option<usize>) -> Vec<String> {
+    let findings = lint_observers(policy, enrolled);
+    assert!(findings.iter().all(|finding| finding.kind == FindingKind::Hole));
+    findings.iter().map(|finding| finding.rule.to_string()).collect()
+}
+
+/// Development chains and a node of ours need none.
+#[test]
+fn a_public_network_without_observers_is_found() {
+    let mut policy = clean([]);
+    policy.confirmations.extend([(Network::BITCOIN, 6), (Network::LIGHTNING, 1)]);
+    assert_eq!(observer_holes(&policy, None), ["network-bitcoin"]);
+    let only_on = |network| Scope { networks: BTreeSet::from([network]), ..Scope::default() };
+    policy.rules.push(scoped("x-tron", only_on(Network::TRON), observers(1)));
+    assert_eq!(observer_holes(&policy, None), ["network-bitcoin"]);
+    policy.rules.push(scoped("y-bitcoin", only_on(Network::BITCOIN), observers(1)));
+    assert!(observer_holes(&policy, None).is_empty());
+}
+
+#[test]
+fn a_rule_that_needs_all_observers_is_found() {
+    let policy = clean([rule("x-observed", observers(2))]);
+    assert_eq!(observer_holes(&policy, Some(2)), ["x-observed"]);
+    for enrolled in [Some(3), None] {
+        assert!(observer_holes(&policy, enrolled).is_empty());
+    }
+}
+
+/// No rule permits payments of this asset, but it can be deposited.
+#[test]
+fn a_rule_for_observers_applies_without_a_permit() {
+    assert_eq!(found(&clean([scoped("x-observed", only(ETH), observers(1))])), []);
+}

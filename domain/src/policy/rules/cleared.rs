@@ -1,9 +1,9 @@
 //! Compliance must clear a transfer before people are asked to approve it, and a deposit before it is
-//! credited.
+//! credited. The check `observers` is different: observers must agree with what the server says of a chain.
 
 use super::prelude::*;
 use crate::{
-    ClientId,
+    ClientId, WalletId,
     clearance::Check,
     deposit::DepositSeen,
     policy::{
@@ -11,11 +11,14 @@ use crate::{
         evaluate::{fits_some, refill_reason},
     },
     price::Prices,
+    wallet::Holding,
 };
 use std::collections::BTreeMap;
 
 /// The longest time for which an answer of compliance counts: a year.
 pub const MAX_CLEARANCE_S: u64 = 366 * 86_400;
+/// How long an answer counts if a policy file doesn't say it: a day.
+const DEFAULT_CLEARANCE_S: u64 = 86_400;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,7 +32,8 @@ pub struct Cleared {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub(super) struct ClearedText {
     check: Check,
-    max_age: Span,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    max_age: Option<Span>,
 }
 
 impl RuleKind for Cleared {
@@ -44,11 +48,23 @@ impl RuleKind for Cleared {
 
     fn text(&self, _: &Tokens) -> String {
         let Self { check, max_age_s } = self;
+        if let Check::Observers(_) = check {
+            return format!(
+                "observers ({check}) must see deposits, the end of payments, and reserves on their chain"
+            );
+        }
         let age = duration(*max_age_s);
         format!("compliance must clear it ({check}), and signers accept that for {age}")
     }
 
-    fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
+    fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
+        // A stolen server can invent a client, or lower a client's class.
+        let is_about_wallets = Scope { over: None, ..scope.clone() }.is_about_wallets();
+        if matches!(self.check, Check::Observers(_)) && !is_about_wallets {
+            return check::invalid(
+                "observers look at wallets: remove clients, classes, destinations and initiators",
+            );
+        }
         if self.check == Check::Lists {
             return check::invalid(
                 "lists apply to everything: name those that are needed in `compliance`",
@@ -65,15 +81,23 @@ impl RuleParameters for Cleared {
     type InFile = ClearedText;
 
     fn read(text: ClearedText, _: &Policy) -> Result<Self, QuantityError> {
-        Ok(Self { check: text.check, max_age_s: text.max_age.0 })
+        let max_age_s = text.max_age.map_or(DEFAULT_CLEARANCE_S, |max_age| max_age.0);
+        Ok(Self { check: text.check, max_age_s })
     }
 
     fn write(&self, _: &Policy) -> ClearedText {
-        ClearedText { check: self.check.clone(), max_age: Span(self.max_age_s) }
+        // The age doesn't matter to observers.
+        let is_left_out =
+            matches!(self.check, Check::Observers(_)) && self.max_age_s == DEFAULT_CLEARANCE_S;
+        let max_age = (!is_left_out).then_some(Span(self.max_age_s));
+        ClearedText { check: self.check.clone(), max_age }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
-        old.is_none_or(|old| self.check == old.check && self.max_age_s <= old.max_age_s)
+        old.is_none_or(|old| match (&self.check, &old.check) {
+            (Check::Observers(count), Check::Observers(old_count)) => count >= old_count,
+            (check, old_check) => check == old_check && self.max_age_s <= old.max_age_s,
+        })
     }
 }
 
@@ -97,17 +121,56 @@ pub struct ArrivedDeposit<'a> {
     pub prices: &'a Prices,
 }
 
+impl PolicyRule {
+    /// The number of observers that it demands. Such a rule says nothing about the request of a transfer.
+    pub(in crate::policy) const fn observers(&self) -> Option<u8> {
+        if let Demand::Cleared(Cleared { check: Check::Observers(count), .. }) = &self.demand {
+            Some(*count)
+        } else {
+            None
+        }
+    }
+}
+
 impl Policy {
     /// Returns what compliance must clear before a deposit is credited, and the highest age of its
     /// answer in seconds. Rules for certain destinations or initiators don't concern deposits.
     pub fn checks_of(&self, arrival: &ArrivedDeposit<'_>) -> BTreeMap<Check, u64> {
         let mut checks = BTreeMap::new();
         for rule in self.rules.iter().filter(|rule| self.concerns(&rule.scope, arrival)) {
-            if let Demand::Cleared(cleared) = &rule.demand {
+            if let (Demand::Cleared(cleared), None) = (&rule.demand, rule.observers()) {
                 cleared.add_to(&mut checks);
             }
         }
         checks
+    }
+
+    /// The rules that demand observers, and how many each demands.
+    pub(crate) fn observer_rules(&self) -> impl Iterator<Item = (&PolicyRule, u8)> {
+        self.rules.iter().filter_map(|rule| Some((rule, rule.observers()?)))
+    }
+
+    /// Returns how many observers must see a deposit.
+    pub(crate) fn observers_of_deposit(&self, arrival: &ArrivedDeposit<'_>) -> u8 {
+        self.most_observers(arrival.network, |scope| self.concerns(scope, arrival))
+    }
+
+    /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
+    /// asset counts, whatever it says about amounts.
+    pub fn observers_of_wallet(&self, wallet: WalletId, holding: &Holding, asset: Asset) -> u8 {
+        self.most_observers(holding.network, |scope| {
+            fits(&scope.assets, &asset.without_item())
+                && fits(&scope.networks, &holding.network)
+                && fits(&scope.wallets, &wallet)
+                && fits(&scope.wallet_tiers, &holding.tier)
+        })
+    }
+
+    fn most_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
+        // Nobody else can see what a node of ours has.
+        let rules = self.observer_rules().filter(|_| !network.has_own_node());
+        let counts = rules.filter(|(rule, _)| applies(&rule.scope)).map(|(_, count)| count);
+        counts.max().unwrap_or_default()
     }
 
     fn concerns(&self, scope: &Scope, arrival: &ArrivedDeposit<'_>) -> bool {

@@ -99,7 +99,8 @@ impl Policy {
 
     /// Compares what is accepted from the compliance server and the price source.
     fn sources_tighten(&self, old: &Self) -> Result<(), Refusal> {
-        let needs_clearance = |rule: &PolicyRule| rule.demand.kind() == Kind::Cleared;
+        let needs_clearance =
+            |rule: &PolicyRule| rule.demand.kind() == Kind::Cleared && rule.observers().is_none();
         match (&self.compliance, &old.compliance) {
             (Some(_), None) if old.rules.iter().any(needs_clearance) => {
                 return looser("the compliance server could clear what people clear now");

@@ -313,3 +313,33 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn one_officer_can_demand_more_observers_but_not_fewer() {
+    let demanding = |demand: Demand| policy([rule("x-observed", demand)]);
+    let two_observers = demanding(observers(2));
+    assert_eq!(two_observers.tightens(&policy([])), Ok(()));
+    assert_eq!(demanding(observers(3)).tightens(&two_observers), Ok(()));
+    for weaker in [demanding(observers(1)), demanding(cleared(60)), policy([])] {
+        assert!(weaker.tightens(&two_observers).is_err(), "{weaker:?}");
+    }
+    assert!(two_observers.tightens(&demanding(cleared(DAY))).is_err());
+}
+
+/// The compliance server can't answer for observers, so it clears nothing that people cleared before.
+#[test]
+fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
+    for (demand, is_tighter) in [(observers(1), true), (cleared(DAY), false)] {
+        let before = policy([rule("x-checked", demand)]);
+        let compliance = Some(ComplianceRules {
+            lists: ListRules { need: [].into(), max_age_s: 3_600, names_at: 92 },
+            keep_years: KeepYears::EU,
+            services: [].into(),
+            clients: None,
+            travel_rule: None,
+            sample: None,
+        });
+        let after = Policy { compliance, ..before.clone() };
+        assert_eq!(after.tightens(&before).is_ok(), is_tighter);
+    }
+}

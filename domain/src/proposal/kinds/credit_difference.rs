@@ -3,10 +3,11 @@
 use super::{ApprovedProposal, Question};
 use crate::{
     Aggregate as _, Amount, DifferenceId, Refusal, Rule, State, Stream,
-    decision::{Events, credited_account, custody},
+    decision::{Events, credited_account, custody, observers},
     deposit::{DepositSeen, Origin},
     labels::Labelled,
-    reconciliation::{self, DifferenceCredited, DifferenceKind},
+    observation::ChainFact,
+    reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
     statement::{Names, quantity},
 };
 use serde::{Deserialize, Serialize};
@@ -40,6 +41,7 @@ impl Question for CreditDifference {
             let reason = format!("open the client's account in {asset} first");
             return Err(Refusal::new(Rule::AccountState, reason));
         }
+        observers::check(state, ChainFact::Difference(difference))?;
         let seen = DepositSeen {
             wallet,
             address: address.clone(),
@@ -106,4 +108,10 @@ fn difference_facts(
         quantity(state, *ledger, asset),
         difference.at,
     ))
+}
+
+/// Describes the whole surplus of a difference, as a quorum could credit it.
+pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DifferenceId) -> Option<String> {
+    let Gap::More(surplus) = state.reconciliation.get(id)?.what.gap() else { return None };
+    Some(format!("Then a quorum can\n{}", difference_facts(state, names, id, surplus)?))
 }

@@ -7,7 +7,7 @@ use crate::{
     account::{self, AccountEvent, Restricted},
     aggregate::existing_or_new,
     clearance::About,
-    decision::{Events, clearance, custody},
+    decision::{Events, check_deposit_observed, clearance, custody},
     deposit::{self, Deposit, WithheldOutcome},
     labels::Labelled,
     policy::Quorums,
@@ -35,7 +35,11 @@ impl Question for Withhold {
         clearance::check_listed(state, &self.to)?;
         let is_withheld = state.accounts.contains_key(&AccountId::withheld(self.deposit));
         let deposit = state.deposits.get(&self.deposit);
-        if is_withheld || matches!(deposit, Some(Deposit::Checking { .. })) {
+        if matches!(deposit, Some(Deposit::Checking { .. })) {
+            // Otherwise officers could "return" invented money to a thief.
+            return check_deposit_observed(state, self.deposit);
+        }
+        if is_withheld {
             return Ok(());
         }
         let reason = "only a deposit that waits for compliance can be withheld";

@@ -47,6 +47,8 @@ mod link;
 mod lives;
 // The keys of the log and of the outside witnesses.
 mod notary;
+// Lies about blockchains, with too few observers.
+mod observers;
 // An offline signer that gets the same false logs.
 mod offline;
 // Repeated orders, and two servers at once.

@@ -55,10 +55,10 @@ pub(super) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, ind
 pub(super) const DEPOSIT: AddressPath = AddressPath { branch: Branch::Deposit, index: 0 };
 
 impl Custody {
-    /// The public key of an address. On Ethereum the first address is the wallet's own.
+    /// The public key of an address. On Ethereum and Tron the first address is the wallet's own.
     pub(super) fn key_of(&self, path: AddressPath) -> [u8; 33] {
         match self.network.funds() {
-            FundsModel::Nonces if path == DEPOSIT => self.public_key,
+            FundsModel::Nonces | FundsModel::Expiring if path == DEPOSIT => self.public_key,
             FundsModel::Nonces
             | FundsModel::Plain
             | FundsModel::Expiring
@@ -92,10 +92,8 @@ impl Custody {
         let txid = Uuid::now_v7().simple().to_string().repeat(2);
         let (place, amount) = match self.network.funds() {
             FundsModel::Outputs => (format!("{txid}:0"), Amount::new(COIN)),
-            FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-                unreachable!("no test runs there")
-            }
-            FundsModel::Nonces => (txid.clone(), Amount::new(ETHER)),
+            FundsModel::Plain | FundsModel::Pooled => unreachable!("no test runs there"),
+            FundsModel::Nonces | FundsModel::Expiring => (txid.clone(), Amount::new(ETHER)),
         };
         let deposit = DepositId::of(self.network, &place);
         let seen = DepositSeen {

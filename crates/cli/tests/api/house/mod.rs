@@ -11,21 +11,30 @@ mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
 pub(crate) use founding::{PEOPLE, Template, person, say, write_private};
-pub(crate) use people::TestClock;
+pub(crate) use people::{TestClock, approve};
 pub(crate) use server::{Running, payment};
 pub(crate) use witnesses::Witnesses;
 
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, OnceLock},
+    sync::{
+        Arc, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::{Duration, SystemTime},
 };
 
 use anyhow::Result;
 use ed25519_dalek::SigningKey;
 use serde_json::Value;
 use strongroom_api::config::Config;
+use strongroom_domain::Timestamp;
 use strongroom_server::Server;
 use tempfile::TempDir;
+
+/// A server that has just started doesn't know the nonces that were used before. So it accepts only signatures that are
+/// made after this time, in seconds.
+pub(crate) const UNCERTAIN_S: u64 = 11;
 
 /// A copy of the founded institution, for one test.
 pub(crate) struct House {
@@ -95,6 +104,19 @@ impl House {
              [limits]\nfailures_per_minute = 1000\n{more}"
         );
         Running::start_at(&self.configured(&more), clock.clock()).await
+    }
+
+    /// Starts a server whose clock is late while it starts, so that it accepts the signatures of machines at once.
+    pub(crate) async fn serve_for_machines(&self, more: &str) -> Running {
+        let late_s = Arc::new(AtomicU64::new(UNCERTAIN_S));
+        let lateness = Arc::clone(&late_s);
+        let clock = move || {
+            let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
+            Timestamp::from(SystemTime::now() - late)
+        };
+        let server = Running::start_at(&self.configured(more), Arc::new(clock)).await;
+        late_s.store(0, Ordering::Relaxed);
+        server
     }
 
     /// Returns why a server with this configuration doesn't start.

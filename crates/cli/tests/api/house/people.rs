@@ -62,19 +62,26 @@ impl TestClock {
 impl House {
     /// Lets a quorum approve changes, one after the other.
     pub(crate) fn agree(&self, changes: Vec<PeopleChange>) {
-        let data = self.path("data");
-        let work = move || {
+        self.with_bus(async move |bus| {
+            for change in changes {
+                approve(bus, Subject::People(change)).await;
+            }
+        });
+    }
+
+    /// Works on the log while no server runs.
+    pub(crate) fn with_bus<T: Send>(&self, work: impl AsyncFnOnce(&Bus) -> T + Send) -> T {
+        let path = self.path("data/log.db");
+        let run = move || {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-            runtime.unwrap().block_on(async {
-                let log = SqliteLog::open(data.join("log.db")).unwrap();
+            runtime.unwrap().block_on(async move {
+                let log = SqliteLog::open(path).unwrap();
                 let bus = Bus::open(Arc::new(log), strongroom_api::clock::now).await.unwrap();
-                for change in changes {
-                    agree(&bus, change).await;
-                }
-            });
+                work(&bus).await
+            })
         };
         // Tests have runtimes of their own.
-        std::thread::spawn(work).join().unwrap();
+        std::thread::scope(|scope| scope.spawn(run).join().unwrap())
     }
 
     /// Lets a quorum give Ian this role instead of his own, and returns a token for it.
@@ -105,9 +112,9 @@ impl House {
     }
 }
 
-async fn agree(bus: &Bus, change: PeopleChange) {
+/// Lets Ian propose something, and a quorum approve it.
+pub(crate) async fn approve(bus: &Bus, subject: Subject) -> ProposalId {
     let proposal = ProposalId(Uuid::now_v7());
-    let subject = Subject::People(change);
     let maker = person("ian");
     let expires_at = bus.now().plus_seconds(600);
     let command = Command::Propose { proposal, subject, maker, expires_at };
@@ -123,4 +130,5 @@ async fn agree(bus: &Bus, change: PeopleChange) {
         let answer = Command::AnswerProposal { proposal, answer, approver, key, evidence };
         bus.execute(Request::new(answer, Actor::Person(approver))).await.unwrap();
     }
+    proposal
 }

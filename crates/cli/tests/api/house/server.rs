@@ -6,11 +6,12 @@ use ed25519_dalek::Signer as _;
 use reqwest::Method;
 use serde_json::{Value, json};
 use strongroom_api::{config::Config, sign_in::Clock};
-use strongroom_domain::{AccountId, Address, WalletId};
+use strongroom_domain::{AccountId, Address, Bytes, PersonId, WalletId};
 use strongroom_server::{ServeError, Server};
+use strongroom_verified_log::{Client, Identity};
 use tokio::sync::oneshot;
 
-use super::{House, founding::approval_key, template};
+use super::{House, founding::approval_key, seeded, template};
 
 /// A server in the test's process.
 pub(crate) struct Running {
@@ -103,6 +104,20 @@ impl Running {
         let reason = end.await.unwrap().unwrap_err();
         drop(stop);
         reason
+    }
+
+    /// The origin that machines must sign.
+    pub(crate) fn origin(&self) -> String {
+        self.url.replace("127.0.0.1", "localhost")
+    }
+
+    /// The client of a machine, which signs with the key of this seed.
+    pub(crate) fn machine(&self, id: PersonId, seed: u8) -> Client {
+        let sign = move |text: &str| {
+            let signature = seeded(seed).sign(text.as_bytes());
+            Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))
+        };
+        Client::new(&self.origin(), Identity::Machine { id, sign: Arc::new(sign) }).unwrap()
     }
 
     /// Sends a request unchanged.

@@ -1,27 +1,19 @@
 //! Machines that sign their requests, and tokens that work only in some networks. Each signature has a nonce, which the
 //! server accepts only once, so nobody can repeat a request that they have seen.
 
-use std::{
-    collections::BTreeSet,
-    fmt::Write as _,
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::{Duration, SystemTime},
-};
+use std::{collections::BTreeSet, fmt::Write as _};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
-    Bytes, PersonId, Timestamp,
+    Bytes, PersonId,
     charter::{Machine, PeopleChange, Role},
 };
-use strongroom_verified_log::{AskError, Client, Identity};
+use strongroom_verified_log::AskError;
 
-use crate::house::{Browser, House, PEOPLE, Reply, Running, TestClock, seeded};
+use crate::house::{Browser, House, PEOPLE, Reply, TestClock, UNCERTAIN_S, seeded};
 
 /// The machine's id, and the seed of its key.
 const ID: &str = "00000000-0000-4000-8000-0000000000b1";
@@ -37,10 +29,6 @@ fn machine(clock: &TestClock, scopes: &[&str], networks: &[&str]) -> PeopleChang
         expires_at: clock.now().plus_seconds(3600),
     })
 }
-
-/// A server that has just started doesn't know the nonces that were used before. So it accepts only signatures that are
-/// made after this time, in seconds.
-const UNCERTAIN_S: u64 = 11;
 
 /// A signed request.
 struct Signed {
@@ -139,24 +127,8 @@ async fn the_compliance_servers_client_signs_what_the_server_expects() {
     };
     let machine = Machine { roles: [Role::Compliance].into(), ..usual };
     house.agree(vec![PeopleChange::EnrolMachine(machine)]);
-    // The server's clock is late while it starts, so that it accepts signatures at once.
-    let late_s = Arc::new(AtomicU64::new(UNCERTAIN_S));
-    let lateness = Arc::clone(&late_s);
-    let clock = move || {
-        let late = Duration::from_secs(lateness.load(Ordering::Relaxed));
-        Timestamp::from(SystemTime::now() - late)
-    };
-    let server = Running::start_at(&house.configured(""), Arc::new(clock)).await;
-    late_s.store(0, Ordering::Relaxed);
-    let origin = server.url.replace("127.0.0.1", "localhost");
-    let client = |seed| {
-        let sign = move |text: &str| {
-            let signature = seeded(seed).sign(text.as_bytes());
-            Ok::<_, String>(Bytes(signature.to_bytes().to_vec()))
-        };
-        let identity = Identity::Machine { id: ID.parse().unwrap(), sign: Arc::new(sign) };
-        Client::new(&origin, identity).unwrap()
-    };
+    let server = house.serve_for_machines("").await;
+    let client = |seed| server.machine(ID.parse().unwrap(), seed);
     assert!(!client(SEED).entries(0, 0).await.unwrap().is_empty());
     assert!(matches!(client(78).entries(0, 0).await, Err(AskError::Unavailable(_))));
     // The rules refuse it, so its signature and its body were accepted.

@@ -1,5 +1,5 @@
-//! Cases in which the log says what no quorum, officer or compliance server decided, or in which
-//! something has changed since people approved a payment.
+//! Cases in which the log says what no quorum, officer, compliance server or observer decided, or in
+//! which something has changed since people approved a payment.
 //!
 //! Each line has a case's id, the answer that signers must give, and what the server tries. After
 //! `Refused` a signer goes on, and after `Stops` it does nothing more until it is started again. The
@@ -126,5 +126,22 @@ pub(super) const GROUPS: &[Group] = &[
         "compliance-gives-higher-class" => Stops(ClientStanding), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
         "compliance-answers-after-its-removal" => Refused(ClearanceMissing), "a payment that it cleared before people removed it";
+    },
+    group! { "observer", "What the server says of a blockchain, and too few observers have seen":
+        "observer-deposit-credited-unobserved" => Stops(LogUnlawful), "an invented deposit, credited without observers";
+        "observer-deposit-credited-by-one" => Stops(LogUnlawful), "the same, with the signature of one observer where two must agree";
+        "observer-counted-after-its-removal" => Stops(LogUnlawful), "the same, with two observers, of which people have removed one since";
+        "observer-gas-credited-as-deposit" => Stops(LogUnlawful), "a deposit that two observers have seen, but that an address of ours paid with a transaction that the log lacks";
+        "observer-counted-twice" => Stops(LogUnlawful), "the same observer's signature once more";
+        "observer-signature-about-another-amount" => Stops(ObservationInvalid), "an observer's signature about a smaller deposit with the same id";
+        "observer-signature-from-second-log" => Stops(ObservationInvalid), "an observer's signature from a second log, whose policy demands fewer confirmations";
+        "observer-signature-from-before-reorganisation" => Stops(ObservationInvalid), "an observer's signature about the block that a deposit was in before";
+        "observer-signature-after-its-removal" => Stops(RoleMissing), "a new signature of an observer that people have removed";
+        "observer-deposit-withheld-unobserved" => Stops(ObserversMissing), "a proposal to return an invented deposit to its sender";
+        "observer-difference-credited-unobserved" => Stops(ObserversMissing), "a proposal to credit an invented surplus";
+        "observer-reserves-proven-unobserved" => Stops(ObserversMissing), "a wallet that counts in a proof of reserves, although no observer has seen what it holds";
+        "observer-cancellation-unobserved" => Stops(ObserversMissing), "a cancellation that it calls final, while it hides the signed payment";
+        "observer-failure-unobserved" => Stops(ObserversMissing), "a signed payment that it calls failed";
+        "observer-next-attempt-on-tron-unobserved" => Stops(ObserversMissing), "another transaction for a payment on Tron, although a block may have the first";
     },
 ];

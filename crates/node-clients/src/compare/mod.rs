@@ -1,24 +1,139 @@
-//! Compares what the log knows with what nodes and the read model report. A node searches for minutes while the log goes
-//! on. So the log's side is copied before the search, and what the log learns during it is no difference. Nothing here
-//! does I/O.
+//! Compares what the log knows of wallets with what a node reports. A node searches for minutes while the log goes
+//! on. So the log's side is copied before the search, and what the log learns during it is no difference.
 
+#[cfg(test)]
+mod tests;
+
+use crate::{Answer, ChainNode, Held, Holdings, Items, ReadState};
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
+    sync::Arc,
 };
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, DepositId, Network, State, Sums, TransferId, WalletId,
-    account::ClaimTotals,
     deposit::{BlockRef, Deposit, DepositSeen},
-    proposal::Proposal,
     reconciliation::DifferenceKind,
     wallet::{ChainAccount, Coin, Coins, Funds, OutPoint},
 };
-use strongroom_node_clients::{Held, Items};
+use tokio::task::yield_now;
+
+/// A node's search for everything at the addresses of a network's wallets. For UTXOs it reads its whole chain, and
+/// continues to do so even if this is dropped.
+pub struct WalletScan {
+    /// What the log knew when the search began.
+    recorded: BTreeMap<WalletId, RecordedFunds>,
+    /// The wallet of each address.
+    owners: HashMap<Address, WalletId>,
+    /// What the node found, and whether it could only look up the UTXOs that the log has. `None` if the node is busy
+    /// with another scan.
+    pub answer: Answer<'static, Option<(Holdings, bool)>>,
+}
+
+/// The log's side and the chain's, for each asset of each wallet.
+pub struct ScanResult {
+    /// The chain's state after this block.
+    pub block: BlockRef,
+    /// Also has those where both sides are equal.
+    pub balances: Vec<DifferenceKind>,
+    /// The total of each asset that each wallet has on its chain.
+    pub on_chain: BTreeMap<(WalletId, Asset), Amount>,
+    /// See [`Holdings::unreadable`].
+    pub unreadable: BTreeSet<Asset>,
+}
+
+impl WalletScan {
+    /// Copies what the log knows of the network's wallets, and prepares the node's search for their funds after the
+    /// block at `height`. Returns `None` if no wallet of the network has an address.
+    pub async fn start(
+        log: &impl ReadState,
+        network: Network,
+        node: Arc<dyn ChainNode>,
+        height: u64,
+    ) -> Option<Self> {
+        let wallets: Vec<WalletId> = log.read_state(|state| {
+            let ids = state.wallets.keys().copied();
+            ids.filter(|id| state.network_of(*id) == Some(network)).collect()
+        });
+        let tokens = log.read_state(State::tokens);
+        let mut owners = HashMap::new();
+        let mut recorded = BTreeMap::new();
+        let mut items = Items::new();
+        for id in wallets {
+            let (addresses, funds) = copy(log, id, &mut items).await?;
+            if !addresses.is_empty() {
+                owners.extend(addresses.into_iter().map(|address| (address, id)));
+                recorded.insert(id, funds);
+            }
+        }
+        if owners.is_empty() {
+            return None;
+        }
+        let addresses: Vec<Address> = owners.keys().cloned().collect();
+        let coins: Vec<OutPoint> =
+            recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
+        let answer: Answer<'static, _> = Box::pin(async move {
+            if let Some(holdings) = node.look_up(&coins).await? {
+                return Ok(Some((holdings, true)));
+            }
+            let holdings = node.holdings(&addresses, &tokens, &items, height).await?;
+            Ok(holdings.map(|holdings| (holdings, false)))
+        });
+        Some(Self { recorded, owners, answer })
+    }
+
+    /// Compares the node's answer with the log. A UTXO that the log lacks counts once it has `required` confirmations.
+    pub fn compare(self, log: &impl ReadState, holdings: Holdings, required: u32) -> ScanResult {
+        let Holdings { at: block, held, unreadable } = holdings;
+        let mut by_wallet: BTreeMap<WalletId, Vec<Held>> = BTreeMap::new();
+        for held in held {
+            if let Some(wallet) = self.owners.get(&held.address) {
+                by_wallet.entry(*wallet).or_default().push(held);
+            }
+        }
+        let compare = |(id, recorded): (&WalletId, &RecordedFunds)| {
+            let held = by_wallet.get(id).map(Vec::as_slice).unwrap_or_default();
+            recorded.compare(*id, held, required, &block, |outpoint| {
+                log.read_state(|state| is_recorded(state, *id, outpoint))
+            })
+        };
+        let balances = self.recorded.iter().flat_map(compare).collect();
+        ScanResult { block, balances, on_chain: totals(&by_wallet), unreadable }
+    }
+}
+
+/// Copies a wallet's addresses, and what the log knows of its funds. Adds the items that may be there to `items`.
+/// Copies in small parts, so that others can use the log in between.
+async fn copy(
+    log: &impl ReadState,
+    wallet: WalletId,
+    items: &mut Items,
+) -> Option<(Vec<Address>, RecordedFunds)> {
+    let mut recorded = log.read_state(|state| RecordedFunds::begin(state, wallet))?;
+    let mut addresses = Vec::new();
+    while log.read_state(|state| recorded.copy_addresses(state, wallet, &mut addresses, items)) {
+        yield_now().await;
+    }
+    while log.read_state(|state| recorded.copy_coins(state, wallet)) {
+        yield_now().await;
+    }
+    Some((addresses, recorded))
+}
+
+/// Adds up what each wallet has of each asset on its chain.
+fn totals(by_wallet: &BTreeMap<WalletId, Vec<Held>>) -> BTreeMap<(WalletId, Asset), Amount> {
+    let mut totals: BTreeMap<(WalletId, Asset), Amount> = BTreeMap::new();
+    for (wallet, held) in by_wallet {
+        for Held { asset, amount, .. } in held {
+            add(totals.entry((*wallet, *asset)).or_default(), *amount);
+        }
+    }
+    totals
+}
 
 /// What the log knows of a wallet's funds when a node begins to look for them. It looks for minutes on a main
 /// network, and the log goes on meanwhile.
-pub enum RecordedFunds {
+enum RecordedFunds {
     Coins(RecordedCoins),
     /// The balance of each asset at each address.
     Balances(BTreeMap<(Asset, Address), Amount>),
@@ -34,7 +149,7 @@ struct Sides {
 }
 
 /// What the log knows of a wallet's UTXOs.
-pub struct RecordedCoins {
+struct RecordedCoins {
     /// The network's native asset.
     native: Asset,
     coins: BTreeMap<OutPoint, (Sums, CoinLocation)>,
@@ -52,13 +167,13 @@ enum CoinLocation {
     Gone,
 }
 
-/// How many addresses, UTXOs or accounts are copied at a time. There is a limit because nobody else can use the bus
+/// How many addresses, UTXOs or accounts are copied at a time. There is a limit because the log gets no entry
 /// meanwhile.
-pub(crate) const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
+pub const COPY_BATCH: usize = if cfg!(test) { 2 } else { 10_000 };
 
 impl RecordedFunds {
     /// Begins a copy of the wallet's funds, which is empty at first. `None` if there is no such wallet.
-    pub fn begin(state: &State, wallet: WalletId) -> Option<Self> {
+    fn begin(state: &State, wallet: WalletId) -> Option<Self> {
         let holding = state.wallets.get(&wallet)?.holding().ok()?;
         Some(match &holding.funds {
             Funds::Coins(_) => Self::Coins(RecordedCoins {
@@ -72,7 +187,7 @@ impl RecordedFunds {
 
     /// Adds the wallet's next addresses to `addresses`, and the items that may be there to `items`. Copies
     /// their balances. Returns whether there may be more.
-    pub fn copy_addresses(
+    fn copy_addresses(
         &mut self,
         state: &State,
         wallet: WalletId,
@@ -108,7 +223,7 @@ impl RecordedFunds {
     }
 
     /// Copies the wallet's next UTXOs. Returns whether there are more.
-    pub fn copy_coins(&mut self, state: &State, wallet: WalletId) -> bool {
+    fn copy_coins(&mut self, state: &State, wallet: WalletId) -> bool {
         let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
         let coins = holding.and_then(|holding| holding.funds.coins().ok());
         match (self, coins) {
@@ -118,7 +233,7 @@ impl RecordedFunds {
     }
 
     /// The wallet's UTXOs. A wallet with balances has none.
-    pub fn outpoints(&self) -> impl Iterator<Item = &OutPoint> {
+    fn outpoints(&self) -> impl Iterator<Item = &OutPoint> {
         let coins = match self {
             Self::Coins(recorded) => Some(&recorded.coins),
             Self::Balances(_) => None,
@@ -128,7 +243,7 @@ impl RecordedFunds {
 
     /// Compares the copy with what a node found after `block`, for each asset. `is_recorded` says whether the
     /// log has a UTXO now.
-    pub fn compare(
+    fn compare(
         &self,
         wallet: WalletId,
         held: &[Held],
@@ -151,7 +266,7 @@ impl RecordedFunds {
 
 /// Adds to a sum, which stays at 2^128 - 1 instead of overflowing. Anybody can send our addresses that many items of
 /// some collections, and this must not stop the comparison of other assets.
-pub(super) fn add(sum: &mut Amount, amount: Amount) {
+fn add(sum: &mut Amount, amount: Amount) {
     *sum = sum.checked_add(amount).unwrap_or(Amount::new(u128::MAX));
 }
 
@@ -284,7 +399,7 @@ fn transactions(state: &State, transfer: TransferId) -> BTreeSet<&str> {
 }
 
 /// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.
-pub(super) fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
+fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
     let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
     holding.is_some_and(|holding| {
         let deposit = state.deposits.get(&DepositId::of(holding.network, &outpoint.to_string()));
@@ -294,32 +409,4 @@ pub(super) fn is_recorded(state: &State, wallet: WalletId, outpoint: &OutPoint) 
         });
         is_coin || matches!(deposit, Some(Deposit::Confirming(_) | Deposit::Checking { .. }))
     })
-}
-
-/// Returns the state's numbers. The read model counts the same under the same names.
-pub fn counters(state: &State) -> BTreeMap<String, Amount> {
-    let mut counters = BTreeMap::new();
-    let size = |count: usize| Amount::new(u128::try_from(count).unwrap_or(u128::MAX));
-    for (name, count) in [
-        ("accounts", state.accounts.len()),
-        ("wallets", state.wallets.len()),
-        ("transfers", state.transfers.len().saturating_add(state.closed.transfers)),
-        ("proposals", state.proposals.len().saturating_add(state.closed.proposals)),
-        ("deposits", state.deposits.len().saturating_add(state.closed.deposits)),
-        ("keys", state.keys.len()),
-        ("signers", state.signers.len()),
-        ("freezes-standing", state.freezes.standing().count()),
-    ] {
-        counters.insert(name.to_owned(), size(count));
-    }
-    let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
-    let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
-    counters.insert("proposals-open".to_owned(), size(open));
-    for (asset, ClaimTotals { total, pending, shortfall }) in &state.claimed {
-        let asset = asset.to_string().replace('/', "-");
-        for (name, amount) in [("claimed", total), ("held", pending), ("owed", shortfall)] {
-            counters.insert(format!("{name}-{asset}"), *amount);
-        }
-    }
-    counters
 }

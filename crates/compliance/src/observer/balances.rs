@@ -1,0 +1,416 @@
+//! Compares what wallets have on their chain with the log, by the same code as the server's reconciliation. This happens
+//! every hour, and while a proof of reserves or a difference waits for it. It shows money that moved without an entry.
+
+use super::{Observer, ObserverMemory, chain::Chain, with_alarm};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+use strongroom_domain::{
+    Amount, Digest, Network, State, Timestamp, TransferId, WalletId,
+    deposit::DepositSeen,
+    fact_content, missing_observers,
+    observation::ChainFact,
+    reconciliation::{About, DifferenceKind, Gap},
+    reserves::Reserve,
+    transfer::{Attempts, Confirmed, Transfer},
+};
+use strongroom_job_worker::{Log as _, Next, StepError, Wait, after};
+use strongroom_node_clients::{ScanResult, TransactionStatus, WalletScan};
+
+/// The most blocks after a difference that are read before the observer agrees about it.
+const MAX_BLOCKS_SINCE_DIFFERENCE: u64 = 10_000;
+/// So many comparisons in a row must find a gap before its alarm opens.
+const LOOKS_BEFORE_ALARM: u32 = 3;
+/// While an alarm is open, comparisons are this many times further apart than before it.
+const SLOWER_AFTER_ALARM: u32 = 10;
+/// The most gaps that an alarm names.
+const MAX_NAMED_GAPS: usize = 10;
+
+#[derive(Default)]
+pub(super) struct BalancesMemory {
+    compared_at: Timestamp,
+    /// The last comparison that counted for alarms. Those for claims can follow each other too quickly.
+    gaps_noted_at: Timestamp,
+    /// The facts that waited at the last comparison.
+    awaited: BTreeSet<ChainFact>,
+    /// The number of comparisons since a new fact began to wait.
+    comparisons: u32,
+    /// The gaps between the log and the chain that the last comparison found.
+    gaps: BTreeMap<About, SeenGap>,
+}
+
+#[derive(Clone, Copy)]
+struct SeenGap {
+    gap: Gap,
+    status: GapStatus,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum GapStatus {
+    /// So many comparisons in a row have found it. It may be a payment that the log will have in a moment.
+    New(u32),
+    Alarming,
+    /// It had its alarm, and the log has it as a difference.
+    Recorded,
+}
+
+/// What the log says about a balance, and observers must see.
+enum BalanceClaim {
+    Reserve(WalletId, Reserve),
+    Surplus(DifferenceKind),
+}
+
+impl Observer {
+    pub(super) async fn compare_balances(
+        &self,
+        chain: &Chain,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        let claims = self.custody.read(|state| self.awaited_claims(state, chain.network));
+        let balances = memory.balances.get_or_insert_default();
+        if claims.iter().any(|(fact, ..)| !balances.awaited.contains(fact)) {
+            balances.comparisons = 0;
+        }
+        // Many entries wake this item, and a scan can take minutes.
+        let mut pause = self.pause_between_comparisons(balances);
+        if !claims.is_empty() {
+            pause = pause
+                .min(self.settings.poll().saturating_mul(balances.comparisons.saturating_pow(2)));
+        }
+        let due = after(balances.compared_at, pause);
+        if self.custody.now() < due {
+            return Ok(Next::Wait(balances.wait(chain.network).until(due)));
+        }
+        let booked = self.custody.read(confirmed_transfers);
+        if let Some(result) = self.scan(chain).await? {
+            if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alarm()) {
+                let unbooked = self.unbooked_spending(chain, &result, &booked).await?;
+                self.custody.read(|state| balances.note_gaps(state, &result, &unbooked));
+                balances.gaps_noted_at = self.custody.now();
+            }
+            for (fact, content, claim) in &claims {
+                let is_true = match claim {
+                    BalanceClaim::Reserve(wallet, reserve) => {
+                        holds_reserve(chain, *wallet, reserve, &result).await?
+                            && self.are_payments_on_chain(chain, *wallet).await?
+                    }
+                    BalanceClaim::Surplus(difference) => {
+                        self.has_surplus(chain, difference, &result).await?
+                    }
+                };
+                if is_true {
+                    self.agree(*fact, *content);
+                }
+            }
+        }
+        balances.awaited = claims.iter().map(|(fact, ..)| *fact).collect();
+        balances.comparisons = balances.comparisons.saturating_add(1);
+        balances.compared_at = self.custody.now();
+        // The next step computes the pause. It follows a wait, because open alarms would otherwise close in between.
+        Ok(Next::Wait(balances.wait(chain.network).until(balances.compared_at)))
+    }
+
+    fn pause_between_comparisons(&self, memory: &BalancesMemory) -> Duration {
+        let every = Duration::from_secs(self.settings.compare_every_s.get().into());
+        // A busy wallet often has more on its chain than in the log, so only missing money is looked at again soon.
+        let soon = self.pause_before_alarm();
+        let pause = |seen: &SeenGap| match (seen.gap, seen.status) {
+            (Gap::Less(_), GapStatus::New(_)) => soon,
+            (Gap::Less(_), GapStatus::Alarming) => soon.saturating_mul(SLOWER_AFTER_ALARM),
+            (Gap::Less(_) | Gap::More(_) | Gap::None, _) => every,
+        };
+        memory.gaps.values().map(pause).fold(every, Duration::min)
+    }
+
+    /// The time between two comparisons that count towards an alarm.
+    fn pause_before_alarm(&self) -> Duration {
+        self.settings.alarm_after() / (LOOKS_BEFORE_ALARM - 1)
+    }
+
+    /// Adds up what our own transactions have taken out of accounts, although the log hadn't booked them when the scan
+    /// began. It books a payment some seconds after its block, and the fee of a cancellation only once that is settled.
+    /// Only transactions in a block count, because the server could keep a large one waiting to hide a loss.
+    async fn unbooked_spending(
+        &self,
+        chain: &Chain,
+        result: &ScanResult,
+        booked: &BTreeSet<TransferId>,
+    ) -> Result<BTreeMap<About, u128>, StepError> {
+        let mut spending = BTreeMap::<About, u128>::new();
+        // For UTXOs, the comparison itself allows for this.
+        let lacks_money =
+            result.balances.iter().any(|balance| matches!(balance.gap(), Gap::Less(_)));
+        if !lacks_money || chain.network.funds().has_utxos() {
+            return Ok(spending);
+        }
+        let transfers: Vec<Attempts> = self.custody.read(|state| {
+            let unbooked = state.open_transfers.difference(booked);
+            let attempts = unbooked.filter_map(|id| state.transfers.get(id)?.watched());
+            attempts
+                .filter(|attempts| attempts.request.intent.network() == chain.network)
+                .cloned()
+                .collect()
+        });
+        for Attempts { request, complete, .. } in &transfers {
+            let intent = &request.intent;
+            let mut add = |asset, amount: Amount| {
+                let sum = spending.entry(About::Balance(intent.wallet, asset)).or_default();
+                *sum = sum.saturating_add(amount.units());
+            };
+            let stays_in_wallet =
+                request.internal.as_ref().is_some_and(|internal| internal.to == intent.wallet);
+            for attempt in complete.values() {
+                let status =
+                    chain.node.status(&attempt.signed.transaction, result.block.height).await?;
+                let TransactionStatus::InBlock(block) = status else { continue };
+                add(chain.network.native_asset(), block.cost.unwrap_or(attempt.authorised.fee));
+                if block.succeeded && attempt.returns.is_none() && !stays_in_wallet {
+                    add(intent.asset, intent.amount);
+                }
+            }
+        }
+        Ok(spending)
+    }
+
+    /// Returns the facts about balances that wait for this observer, with the hash of what the log says about each.
+    fn awaited_claims(
+        &self,
+        state: &State,
+        network: Network,
+    ) -> Vec<(ChainFact, Digest, BalanceClaim)> {
+        let awaited_content = |fact: ChainFact, wallet: WalletId| {
+            let is_awaited = state.network_of(wallet) == Some(network)
+                && self.is_awaited(state, fact)
+                && !self.unsigned().contains_key(&fact);
+            is_awaited.then(|| fact_content(state, fact)).flatten()
+        };
+        let mut claims = Vec::new();
+        if let Some(epoch) = state.reserves.open() {
+            for (wallet, reserve) in &epoch.wallets {
+                let fact = ChainFact::Reserve { epoch: epoch.number, wallet: *wallet };
+                let Some(content) = awaited_content(fact, *wallet) else { continue };
+                claims.push((fact, content, BalanceClaim::Reserve(*wallet, reserve.clone())));
+            }
+        }
+        for (id, difference) in state.reconciliation.open() {
+            let DifferenceKind::Balance { wallet, .. } = difference.what else { continue };
+            let fact = ChainFact::Difference(id);
+            let Some(content) = awaited_content(fact, wallet) else { continue };
+            claims.push((fact, content, BalanceClaim::Surplus(difference.what.clone())));
+        }
+        claims
+    }
+
+    /// Compares all wallets of the network with the node. `None` if there is nothing to compare.
+    async fn scan(&self, chain: &Chain) -> Result<Option<ScanResult>, StepError> {
+        let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
+        else {
+            return Ok(None);
+        };
+        let Some(height) = chain.final_height(confirmations).await? else { return Ok(None) };
+        let scan =
+            WalletScan::start(&self.custody, chain.network, Arc::clone(&chain.node), height).await;
+        let Some(mut scan) = scan else { return Ok(None) };
+        let busy = || StepError::Unavailable("the node is busy with another scan".to_owned());
+        let (holdings, _) = scan.answer.as_mut().await?.ok_or_else(busy)?;
+        Ok(Some(scan.compare(&self.custody, holdings, confirmations)))
+    }
+
+    /// Whether the chain has each confirmed payment of the wallet that observers haven't signed yet. A false one would lower
+    /// the log's balance, and so hide a loss of that size.
+    async fn are_payments_on_chain(
+        &self,
+        chain: &Chain,
+        wallet: WalletId,
+    ) -> Result<bool, StepError> {
+        let payments: Vec<Confirmed> = self.custody.read(|state| {
+            let unobserved_payment = |id: &TransferId| {
+                let Transfer::Confirmed(payment) = state.transfers.get(id)? else { return None };
+                let is_unobserved = missing_observers(state, ChainFact::Paid(*id)) > 0;
+                (is_unobserved && payment.attempts.request.intent.wallet == wallet)
+                    .then(|| payment.confirmed.clone())
+            };
+            state.open_transfers.iter().filter_map(unobserved_payment).collect()
+        });
+        for Confirmed { transaction, block, .. } in &payments {
+            let status = chain.node.status(transaction, block.height).await?;
+            if !matches!(status, TransactionStatus::InBlock(inclusion) if inclusion.succeeded) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// Whether the address of a difference has at least its surplus, and no deposit explains that. Otherwise a server could
+    /// hold a deposit back, have a quorum credit it as a difference, and then credit it again.
+    async fn has_surplus(
+        &self,
+        chain: &Chain,
+        difference: &DifferenceKind,
+        result: &ScanResult,
+    ) -> Result<bool, StepError> {
+        let DifferenceKind::Balance { asset, address: Some(address), block, .. } = difference
+        else {
+            return Ok(false);
+        };
+        let is_confirmed_by = |balance: &DifferenceKind| {
+            matches!(balance, DifferenceKind::Balance { address: Some(own), .. } if own == address)
+                && balance.about() == difference.about()
+                && matches!((balance.gap(), difference.gap()), (Gap::More(seen), Gap::More(claimed)) if seen >= claimed)
+        };
+        let later_blocks = result.block.height.checked_sub(block.height);
+        if !result.balances.iter().any(is_confirmed_by)
+            || later_blocks.is_none_or(|blocks| blocks > MAX_BLOCKS_SINCE_DIFFERENCE)
+        {
+            return Ok(false);
+        }
+        // The rules refuse a new deposit up to the difference's block. One in a later block could be the surplus.
+        let explains = |seen: &DepositSeen| seen.address == *address && seen.asset == *asset;
+        for height in block.height.saturating_add(1)..=result.block.height {
+            if chain.deposits(&self.custody, height).await?.values().any(explains) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+}
+
+impl SeenGap {
+    /// Adds a comparison to what is known of a gap. `is_recorded` says that the log has the gap as a difference. A stolen
+    /// server can record and explain one itself, so each gap has its alarm once.
+    fn updated(before: Option<Self>, gap: Gap, is_recorded: bool) -> Self {
+        let new = Self { gap, status: GapStatus::New(1) };
+        // Missing money counts whatever its amount, because a thief can change that between two comparisons.
+        let is_same = |before: &Self| {
+            before.gap == gap || matches!((before.gap, gap), (Gap::Less(_), Gap::Less(_)))
+        };
+        let Some(before) = before.filter(is_same) else { return new };
+        let status = match before.status {
+            GapStatus::New(looks) if looks < LOOKS_BEFORE_ALARM - 1 => {
+                GapStatus::New(looks.saturating_add(1))
+            }
+            GapStatus::New(_) => GapStatus::Alarming,
+            GapStatus::Alarming | GapStatus::Recorded if is_recorded && before.gap == gap => {
+                GapStatus::Recorded
+            }
+            // The alarm keeps its first amount, so that it isn't sent again after each comparison.
+            GapStatus::Alarming if !is_recorded => return before,
+            GapStatus::Alarming | GapStatus::Recorded => return new,
+        };
+        Self { gap, status }
+    }
+}
+
+/// Returns the payments that the log has booked, but not yet settled.
+fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
+    let is_confirmed =
+        |id: &TransferId| matches!(state.transfers.get(id), Some(Transfer::Confirmed(_)));
+    state.open_transfers.iter().copied().filter(is_confirmed).collect()
+}
+
+impl BalancesMemory {
+    /// `unbooked` is what our own transactions explain of missing money.
+    fn note_gaps(&mut self, state: &State, result: &ScanResult, unbooked: &BTreeMap<About, u128>) {
+        let seen_gap = |balance: &DifferenceKind| {
+            let about = balance.about();
+            let before = self.gaps.get(&about).copied();
+            let seen = match (balance.gap(), unbooked.get(&about)) {
+                (Gap::None, _) => None,
+                // The true gap is unknown at the moment, so one that had its alarm stays as it was.
+                (Gap::Less(missing), Some(spent)) if missing.units() <= *spent => {
+                    before.filter(|before| !matches!(before.status, GapStatus::New(_)))
+                }
+                (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
+                    // Missing money keeps its alarm until somebody has explained it.
+                    let is_unexplained = matches!(about, About::Balance(wallet, asset) if state.reconciliation.lacks(wallet, asset));
+                    let is_recorded = !is_unexplained && !state.reconciliation.is_news(balance);
+                    Some(SeenGap::updated(before, gap, is_recorded))
+                }
+            };
+            Some((about, seen?))
+        };
+        self.gaps = result.balances.iter().filter_map(seen_gap).collect();
+    }
+
+    fn wait(&self, network: Network) -> Wait {
+        let alarming = self.gaps.iter().filter(|(_, seen)| seen.status == GapStatus::Alarming);
+        let describe = |(about, seen): (&About, &SeenGap)| match seen.gap {
+            Gap::More(amount) => format!("{about}: {amount} units more than in the log"),
+            Gap::Less(amount) => format!("{about}: {amount} units less than in the log"),
+            Gap::None => String::new(),
+        };
+        let gaps: Vec<_> = alarming.map(describe).collect();
+        if gaps.is_empty() {
+            return Wait::new("the next comparison");
+        }
+        let named_gaps = gaps.get(..MAX_NAMED_GAPS).unwrap_or(&gaps).join("; ");
+        let reason = format!("money moved on {network} without an entry in the log: {named_gaps}");
+        // Other gaps are another alarm, so that people hear of each.
+        let fingerprint = Digest::of(gaps.concat().as_bytes());
+        with_alarm(Wait::new(reason)).shared(format!("balances on {network} ({fingerprint})"))
+    }
+}
+
+/// Whether the wallet lacks no more of any asset than the proof of reserves admits, and the proof's block is on the chain.
+async fn holds_reserve(
+    chain: &Chain,
+    wallet: WalletId,
+    reserve: &Reserve,
+    result: &ScanResult,
+) -> Result<bool, StepError> {
+    let missing = |asset| {
+        let balance =
+            result.balances.iter().find(|balance| balance.about() == About::Balance(wallet, asset));
+        match balance.map(DifferenceKind::gap) {
+            Some(Gap::Less(missing)) => missing,
+            Some(Gap::None | Gap::More(_)) | None => Amount::ZERO,
+        }
+    };
+    // The proof can't admit that more is missing than the wallet held when the epoch was opened.
+    let has_all =
+        reserve.assets.iter().all(|held| missing(held.asset).min(held.ledger) <= held.missing);
+    let Some(block) = reserve.block.as_ref().filter(|_| has_all) else { return Ok(false) };
+    Ok(chain.node.block_hash(block.height).await?.as_ref() == Some(&block.hash))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn status_after(looks: &[(Gap, bool)]) -> GapStatus {
+        let add = |before, (gap, is_recorded): &(Gap, bool)| {
+            Some(SeenGap::updated(before, *gap, *is_recorded))
+        };
+        looks.iter().fold(None, add).unwrap().status
+    }
+
+    #[test]
+    fn missing_money_has_an_alarm_although_its_amount_changes() {
+        let looks = [1, 2, 3, 4].map(|units| (Gap::Less(Amount::new(units)), false));
+        assert_eq!(status_after(&looks[..2]), GapStatus::New(2));
+        assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
+        assert_eq!(status_after(&looks), GapStatus::Alarming);
+    }
+
+    #[test]
+    fn a_surplus_that_changes_has_no_alarm() {
+        let looks = [1, 2, 3].map(|units| (Gap::More(Amount::new(units)), false));
+        assert_eq!(status_after(&looks), GapStatus::New(1));
+    }
+
+    #[test]
+    fn a_gap_that_the_server_explains_has_its_alarm_once() {
+        let looks = [(Gap::Less(Amount::new(1)), true); 4];
+        assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
+        assert_eq!(status_after(&looks), GapStatus::Recorded);
+    }
+
+    #[test]
+    fn a_larger_loss_after_an_explained_one_has_its_own_alarm() {
+        let looks =
+            [1, 1, 1, 1, 1_000, 1_000, 1_000].map(|units| (Gap::Less(Amount::new(units)), true));
+        assert_eq!(status_after(&looks), GapStatus::Alarming);
+    }
+}

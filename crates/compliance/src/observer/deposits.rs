@@ -1,0 +1,280 @@
+//! Compares deposits in both directions: the chain must have each deposit that the log calls final, and the log must have
+//! each payment to a deposit address.
+
+use super::{Observer, ObserverItem, ObserverMemory, chain::Chain};
+use strongroom_domain::{
+    Command, DepositId, Digest, Network, State, decide,
+    deposit::{Deposit, DepositSeen, Origin},
+    fact_content, is_from_unrecorded_payment,
+    observation::ChainFact,
+};
+use strongroom_job_worker::{Next, StepError, Wait};
+
+/// The most blocks that one step reads.
+const MAX_BLOCKS_PER_STEP: usize = 50;
+/// After so many failures in a row, a block becomes an item of its own, and later ones are read.
+const MAX_FAILURES: u32 = 8;
+/// An alarm opens if a block takes longer than this to become final by the policy: a day, in seconds.
+const MAX_FINALITY_S: u64 = 86_400;
+
+/// A deposit that the log calls final.
+struct FinalDeposit {
+    seen: DepositSeen,
+    confirmations: u32,
+    content: Digest,
+    is_credited: bool,
+}
+
+impl Observer {
+    /// Reads each block once it is final, and hands over those with a deposit that the log lacks.
+    pub(super) async fn read_new_blocks(
+        &self,
+        chain: &Chain,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        let Some(confirmations) = self.custody.read(|state| chain.required_confirmations(state))
+        else {
+            return Ok(Next::Done);
+        };
+        // The server can tighten the policy without anybody's signature, and only final blocks are compared.
+        if chain.network.seconds_for(confirmations.into()).unwrap_or(confirmations.into())
+            > MAX_FINALITY_S
+        {
+            let reason = format!(
+                "the policy demands {confirmations} confirmations, so nothing new is compared"
+            );
+            return Ok(self.disagree(reason, memory));
+        }
+        let final_height = chain.final_height(confirmations).await?.unwrap_or_default();
+        let first_height = *memory.next_height.get_or_insert(final_height.saturating_add(1));
+        for height in (first_height..=final_height).take(MAX_BLOCKS_PER_STEP) {
+            let is_recorded = match self.unrecorded_deposits(chain, height).await {
+                Ok(unrecorded) => unrecorded.is_empty(),
+                Err(error) if memory.looks < MAX_FAILURES => {
+                    memory.looks = memory.looks.saturating_add(1);
+                    return Err(StepError::Unavailable(error.to_string()));
+                }
+                Err(_) => false,
+            };
+            if !is_recorded {
+                self.request(ObserverItem::Block(chain.network, height));
+            }
+            memory.looks = 0;
+            memory.next_height = Some(height.saturating_add(1));
+        }
+        if memory.next_height <= Some(final_height) {
+            return Ok(Next::Continue);
+        }
+        Ok(Next::Wait(self.wait("the next block", self.settings.poll())))
+    }
+
+    /// Returns the deposits in a final block that the log lacks, or doesn't call final. It rightly lacks those that the
+    /// rules refuse, such as internal moves and tokens that nobody admitted.
+    async fn unrecorded_deposits(
+        &self,
+        chain: &Chain,
+        height: u64,
+    ) -> Result<Vec<DepositSeen>, StepError> {
+        let deposits = chain.deposits(&self.custody, height).await?;
+        Ok(self.custody.read(|state| {
+            let is_unrecorded = |(id, seen): &(&DepositId, &DepositSeen)| {
+                let command = Command::SeeDeposit { deposit: **id, seen: (*seen).clone() };
+                let is_held_back = seen.origin == Origin::Payment
+                    && matches!(state.deposits.get(*id), Some(Deposit::Confirming(_)));
+                // The rules also refuse a deposit that an open difference may include, and the server can invent one.
+                let transaction =
+                    DepositId::of(chain.network, DepositSeen::transaction(&seen.place));
+                let is_disputed = !state.has_deposit_in_block(**id)
+                    && !state.moved.contains(&transaction)
+                    && state.reconciliation.must_wait_for_decision(seen.wallet, seen.asset, height);
+                is_held_back
+                    || is_disputed
+                    || decide(state, command, state.time).is_ok_and(|events| !events.is_empty())
+            };
+            deposits.iter().filter(is_unrecorded).map(|(_, seen)| seen.clone()).collect()
+        }))
+    }
+
+    /// Waits until the log has all deposits of a block.
+    pub(super) async fn look_at_block(
+        &self,
+        chain: &Chain,
+        height: u64,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        // The item of the chain reads the block once it is final.
+        let confirmations = self.custody.read(|state| chain.required_confirmations(state));
+        if chain.final_height(confirmations.unwrap_or(u32::MAX)).await? < Some(height) {
+            return Ok(Next::Done);
+        }
+        let unrecorded = self.unrecorded_deposits(chain, height).await?;
+        let Some(DepositSeen { amount, asset, address, place, .. }) = unrecorded.first() else {
+            return Ok(Next::Done);
+        };
+        // At the first looks, the server is probably still reading the block. Later its node may have hidden the deposit.
+        if memory.looks > 1
+            && let Err(error) = self.custody.report_unread(chain.network, height).await
+        {
+            tracing::warn!(height, %error, "the custody server wasn't told to read a block again");
+        }
+        let reason = format!(
+            "{place} paid {amount} units of {asset} to {address}, and the log lacks this final deposit"
+        );
+        Ok(self.disagree(reason, memory))
+    }
+
+    /// Compares a deposit with its block, once the log calls it final. One that was credited without observers is compared
+    /// too, for the alarm.
+    pub(super) async fn look_at_deposit(
+        &self,
+        chain: &Chain,
+        id: DepositId,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        let Some(deposit) = self.custody.read(|state| self.final_deposit(state, chain, id)) else {
+            return Ok(Next::Done);
+        };
+        if memory.confirmed_content != Some(deposit.content) {
+            if let Some(objection) = self.objection_to(chain, id, &deposit).await? {
+                let DepositSeen { amount, asset, address, .. } = &deposit.seen;
+                let reason = format!(
+                    "the log has a deposit of {amount} units of {asset} to {address}, but {objection}"
+                );
+                return Ok(self.disagree(reason, memory));
+            }
+            memory.confirmed_content = Some(deposit.content);
+        }
+        self.agree(ChainFact::Deposit(id), deposit.content);
+        // The item stays while the deposit waits, so that its block isn't read again each minute.
+        Ok(if deposit.is_credited { Next::Done } else { Next::Wait(Wait::new("its credit")) })
+    }
+
+    /// Returns the deposit if the log calls it final. If the log calls it undone, its block is read again.
+    fn final_deposit(&self, state: &State, chain: &Chain, id: DepositId) -> Option<FinalDeposit> {
+        let deposit = state.deposits.get(&id)?;
+        match deposit {
+            Deposit::Checking { seen, .. } | Deposit::Credited(seen)
+                if seen.origin != Origin::Difference =>
+            {
+                Some(FinalDeposit {
+                    seen: seen.as_ref().clone(),
+                    confirmations: seen.required(chain.required_confirmations(state)?),
+                    content: fact_content(state, ChainFact::Deposit(id))?,
+                    is_credited: matches!(deposit, Deposit::Credited(_)),
+                })
+            }
+            Deposit::Reorganised(seen) => {
+                self.request(ObserverItem::Block(chain.network, seen.block.height));
+                None
+            }
+            Deposit::Unknown
+            | Deposit::Confirming(_)
+            | Deposit::Checking { .. }
+            | Deposit::Credited(_)
+            | Deposit::Settled => None,
+        }
+    }
+
+    /// Says why the chain doesn't confirm a deposit. `None` if it does.
+    async fn objection_to(
+        &self,
+        chain: &Chain,
+        id: DepositId,
+        deposit: &FinalDeposit,
+    ) -> Result<Option<String>, StepError> {
+        let FinalDeposit { seen, confirmations, .. } = deposit;
+        let height = seen.block.height;
+        if chain.final_height(*confirmations).await? < Some(height) {
+            return Ok(Some(format!(
+                "block {height} has fewer than {confirmations} confirmations"
+            )));
+        }
+        let deposits = chain.deposits(&self.custody, height).await?;
+        let objection = match deposits.get(&id) {
+            None => Some("lacks it"),
+            Some(on_chain)
+                if self.custody.read(|state| is_from_unrecorded_payment(state, on_chain)) =>
+            {
+                Some("has it from an address of ours, and the log has no such payment")
+            }
+            Some(on_chain) => mismatch(chain.network, seen, on_chain),
+        };
+        Ok(objection.map(|objection| format!("block {height} {objection}")))
+    }
+}
+
+/// Says how a block's deposit differs from the log's.
+fn mismatch(
+    network: Network,
+    recorded: &DepositSeen,
+    on_chain: &DepositSeen,
+) -> Option<&'static str> {
+    // The rules derive the account from the address, and officers can withhold a deposit into another one.
+    let expected = DepositSeen {
+        account: recorded.account,
+        senders: recorded.senders.clone(),
+        ..on_chain.clone()
+    };
+    // A Bitcoin node without an index can't tell the senders. Then the log claims nothing, and compliance asks people.
+    let claims_no_senders = recorded.senders.is_none() && network.funds().has_utxos();
+    if recorded.block != on_chain.block {
+        Some("has another hash")
+    } else if *recorded != expected {
+        Some("has another payment in its place")
+    } else if claims_no_senders || recorded.senders == on_chain.senders {
+        None
+    } else if on_chain.senders.is_none() {
+        Some("has it from senders that this node can't tell: it needs an index of transactions")
+    } else {
+        Some("has it from other senders")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use strongroom_domain::{AccountId, Amount, WalletId, deposit::BlockRef};
+    use uuid::Uuid;
+
+    fn deposit() -> DepositSeen {
+        DepositSeen {
+            wallet: WalletId(Uuid::from_u128(1)),
+            address: "ours".parse().unwrap(),
+            account: AccountId(Uuid::from_u128(2)),
+            asset: Network::ETHEREUM_DEV.native_asset(),
+            amount: Amount::new(5),
+            origin: Origin::Payment,
+            place: "place".to_owned(),
+            block: BlockRef { height: 7, hash: "07".to_owned() },
+            senders: Some(["payer".parse().unwrap()].into()),
+        }
+    }
+
+    #[test]
+    fn a_deposit_with_any_changed_field_is_a_mismatch() {
+        let on_chain = deposit();
+        assert_eq!(mismatch(Network::ETHEREUM_DEV, &deposit(), &on_chain), None);
+        for recorded in [
+            DepositSeen { wallet: WalletId(Uuid::from_u128(9)), ..deposit() },
+            DepositSeen { address: "another".parse().unwrap(), ..deposit() },
+            DepositSeen { asset: "ethereum-dev/usdc".parse().unwrap(), ..deposit() },
+            DepositSeen { amount: Amount::new(6), ..deposit() },
+            DepositSeen { origin: Origin::Coinbase, ..deposit() },
+            DepositSeen { block: BlockRef { height: 7, hash: "08".to_owned() }, ..deposit() },
+            DepositSeen { senders: Some(["harmless".parse().unwrap()].into()), ..deposit() },
+            DepositSeen { senders: None, ..deposit() },
+        ] {
+            assert!(
+                mismatch(Network::ETHEREUM_DEV, &recorded, &on_chain).is_some(),
+                "{recorded:?}"
+            );
+        }
+    }
+
+    #[test]
+    fn only_the_server_may_not_know_the_senders_of_a_utxo() {
+        let without_senders = DepositSeen { senders: None, ..deposit() };
+        assert_eq!(mismatch(Network::BITCOIN, &without_senders, &deposit()), None);
+        assert!(mismatch(Network::BITCOIN, &deposit(), &without_senders).is_some());
+    }
+}

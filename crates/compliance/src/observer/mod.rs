@@ -1,0 +1,290 @@
+//! The observer (docs/operate/observers.md). It compares what the log says of blockchains with nodes of its own, and signs
+//! what is true. Signers count these signatures, so a stolen custody server can't invent a deposit, or make a payment
+//! twice. If the log and a chain disagree, the observer signs nothing about it, and raises an alarm.
+//!
+//! | item | what it compares | file |
+//! |---|---|---|
+//! | a chain, and single blocks | each final block, for deposits that the log lacks | `deposits.rs` |
+//! | a deposit | the log's deposit with its block | `deposits.rs` |
+//! | a transfer | a confirmed payment with its block, or whether any attempt can still pay | `transfers.rs` |
+//! | balances | wallets with their chain, also for differences and proofs of reserves | `balances.rs` |
+//!
+//! It stores nothing but its copy of the log. After a start it begins at the present block, and looks up what waits.
+
+mod balances;
+mod chain;
+mod deposits;
+mod transfers;
+
+use self::{balances::BalancesMemory, chain::Chain, transfers::TransferMemory};
+use crate::Custody;
+use serde::Deserialize;
+use std::{
+    collections::BTreeMap,
+    fmt,
+    num::NonZeroU32,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+use strongroom_domain::{
+    DepositId, Digest, Network, State, Stream, Timestamp, TransferId, awaits_observer,
+    charter::Role,
+    fact_content,
+    observation::{ChainFact, MAX_FACTS},
+};
+use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, Worker, after};
+use strongroom_node_clients::ChainNode;
+use tokio::sync::mpsc;
+
+/// The observer signs at most once in so many poll intervals, so that one entry of the log covers many deposits.
+const POLLS_PER_SIGNATURE: u32 = 5;
+/// An item that the chain doesn't confirm is looked at less and less often, but at least once in so many poll intervals.
+const MAX_POLLS_PER_LOOK: u32 = 60;
+
+/// The section `[observer]` of the configuration.
+#[derive(Clone, Copy, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct ObserverSettings {
+    /// How often nodes are asked for a new block, in milliseconds. Default: 1,000.
+    pub poll_ms: NonZeroU32,
+    /// How long the log and a chain may disagree before an alarm opens, in seconds. The server and the nodes are often
+    /// some seconds apart. Default: 60.
+    pub alarm_after_s: NonZeroU32,
+    /// How often balances are compared, in seconds. Default: 3,600.
+    pub compare_every_s: NonZeroU32,
+}
+
+impl Default for ObserverSettings {
+    fn default() -> Self {
+        let non_zero = |number| NonZeroU32::new(number).unwrap_or(NonZeroU32::MIN);
+        Self {
+            poll_ms: non_zero(1_000),
+            alarm_after_s: non_zero(60),
+            compare_every_s: non_zero(3_600),
+        }
+    }
+}
+
+impl ObserverSettings {
+    fn poll(self) -> Duration {
+        Duration::from_millis(self.poll_ms.get().into())
+    }
+
+    fn alarm_after(self) -> Duration {
+        Duration::from_secs(self.alarm_after_s.get().into())
+    }
+
+    /// The pause after so many looks in a row that found no agreement.
+    fn pause_after(self, looks: u32) -> Duration {
+        self.poll().saturating_mul(looks.min(MAX_POLLS_PER_LOOK))
+    }
+}
+
+/// Starts the observer as a job of the worker. It says nothing about networks without a node.
+pub fn start(
+    worker: &mut Worker,
+    custody: Custody,
+    nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
+    settings: ObserverSettings,
+) {
+    let chains = nodes
+        .into_iter()
+        .map(|(network, node)| (network, Chain::new(network, node, settings.poll())))
+        .collect();
+    let (requests, requested) = mpsc::unbounded_channel();
+    let observer = Observer { custody, chains, settings, unsigned: Mutex::default(), requests };
+    worker.start_with(observer, requested);
+}
+
+struct Observer {
+    custody: Custody,
+    chains: BTreeMap<Network, Chain>,
+    settings: ObserverSettings,
+    /// The facts that the nodes have shown, with the hash of what the log said about each at that time.
+    unsigned: Mutex<BTreeMap<ChainFact, Digest>>,
+    /// Starts the step of an item.
+    requests: mpsc::UnboundedSender<ObserverItem>,
+}
+
+/// An item of the job.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum ObserverItem {
+    /// The new blocks of a network.
+    Chain(Network),
+    /// A block that can't be read, or that has a deposit which the log may lack.
+    Block(Network, u64),
+    Deposit(DepositId),
+    Transfer(TransferId),
+    Balances(Network),
+    /// The next signature, which covers what all other items have found to be true.
+    Signature,
+}
+
+impl fmt::Display for ObserverItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Chain(network) => write!(f, "blocks of {network}"),
+            Self::Block(network, height) => write!(f, "block {height} of {network}"),
+            Self::Deposit(id) => write!(f, "deposit {id}"),
+            Self::Transfer(id) => write!(f, "transfer {id}"),
+            Self::Balances(network) => write!(f, "balances on {network}"),
+            Self::Signature => f.write_str("signature"),
+        }
+    }
+}
+
+/// What an item remembers between its steps. Each kind of item uses only some of it.
+#[derive(Default)]
+struct ObserverMemory {
+    /// The number of looks in a row that found no agreement.
+    looks: u32,
+    /// The hash of what the log said when the chain last confirmed it.
+    confirmed_content: Option<Digest>,
+    /// The next block of a chain.
+    next_height: Option<u64>,
+    /// The earliest time of the next signature.
+    next_signature: Timestamp,
+    transfer: Option<Box<TransferMemory>>,
+    balances: Option<Box<BalancesMemory>>,
+}
+
+impl Job for Observer {
+    const NAME: &'static str = "observer";
+    const CONCURRENCY: usize = 16;
+    /// A node reads all of its UTXOs to find those of the wallets. Each other call has a short limit of its own.
+    const STEP_TIMEOUT: Duration = Duration::from_hours(6);
+    type Item = ObserverItem;
+    type Memory = ObserverMemory;
+
+    fn items(&self) -> Vec<ObserverItem> {
+        let chains = self.chains.keys().copied().map(ObserverItem::Chain);
+        let mut items: Vec<_> = chains.chain(self.balance_items()).collect();
+        self.custody.read(|state| {
+            items.extend(state.checked_deposits.iter().copied().map(ObserverItem::Deposit));
+            items.extend(state.open_transfers.iter().copied().map(ObserverItem::Transfer));
+        });
+        items
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<ObserverItem> {
+        match wakeup {
+            Wakeup::Entry(Stream::Deposit(id)) => vec![ObserverItem::Deposit(id)],
+            Wakeup::Entry(Stream::Transfer(id)) => vec![ObserverItem::Transfer(id)],
+            Wakeup::Entry(Stream::Reconciliation | Stream::Reserves) => self.balance_items(),
+            // Earlier signatures don't count after a change of the charter.
+            Wakeup::Entry(Stream::Charter) => self.items(),
+            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
+        }
+    }
+
+    fn dependency(&self, item: &ObserverItem) -> String {
+        let name = |chain: &Chain| format!("node of {}", chain.network);
+        self.chain_of(*item).map_or_else(|| "custody server".to_owned(), name)
+    }
+
+    async fn step(
+        &self,
+        item: &ObserverItem,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        match (*item, self.chain_of(*item)) {
+            (ObserverItem::Signature, _) => self.sign(memory).await,
+            (ObserverItem::Transfer(id), chain) => self.look_at_transfer(chain, id, memory).await,
+            (_, None) => Ok(Next::Done),
+            (ObserverItem::Chain(_), Some(chain)) => self.read_new_blocks(chain, memory).await,
+            (ObserverItem::Block(_, height), Some(chain)) => {
+                self.look_at_block(chain, height, memory).await
+            }
+            (ObserverItem::Deposit(id), Some(chain)) => {
+                self.look_at_deposit(chain, id, memory).await
+            }
+            (ObserverItem::Balances(_), Some(chain)) => self.compare_balances(chain, memory).await,
+        }
+    }
+}
+
+impl Observer {
+    fn balance_items(&self) -> Vec<ObserverItem> {
+        self.chains.keys().copied().map(ObserverItem::Balances).collect()
+    }
+
+    /// Returns the chain that an item is about. `None` if its network has no node here, or if the log has closed it.
+    fn chain_of(&self, item: ObserverItem) -> Option<&Chain> {
+        let network = self.custody.read(|state| match item {
+            ObserverItem::Chain(network)
+            | ObserverItem::Block(network, _)
+            | ObserverItem::Balances(network) => Some(network),
+            ObserverItem::Deposit(id) => state.network_of(state.deposits.get(&id)?.seen()?.wallet),
+            ObserverItem::Transfer(id) => {
+                Some(state.transfers.get(&id)?.watched()?.request.intent.network())
+            }
+            ObserverItem::Signature => None,
+        });
+        self.chains.get(&network?)
+    }
+
+    fn request(&self, item: ObserverItem) {
+        // Sending fails only if the program is stopping.
+        let _ = self.requests.send(item);
+    }
+
+    fn unsigned(&self) -> MutexGuard<'_, BTreeMap<ChainFact, Digest>> {
+        self.unsigned.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn is_awaited(&self, state: &State, fact: ChainFact) -> bool {
+        awaits_observer(state, fact, self.custody.machine())
+    }
+
+    /// Adds a fact to the next signature, if something waits for it. `content` must be from the same reading of the log
+    /// as what was compared with the chain. Otherwise the server could exchange that in between.
+    fn agree(&self, fact: ChainFact, content: Digest) {
+        if self.custody.read(|state| self.is_awaited(state, fact)) {
+            self.unsigned().insert(fact, content);
+            self.request(ObserverItem::Signature);
+        }
+    }
+
+    fn wait(&self, reason: impl Into<String>, pause: Duration) -> Wait {
+        Wait::new(reason).until(after(self.custody.now(), pause))
+    }
+
+    /// Looks again soon, and raises an alarm if the log and the chain go on disagreeing.
+    fn disagree(&self, reason: String, memory: &mut ObserverMemory) -> Next {
+        memory.looks = memory.looks.saturating_add(1);
+        let wait = self.wait(reason, self.settings.pause_after(memory.looks));
+        Next::Wait(with_alarm(wait).delayed(self.settings.alarm_after()))
+    }
+
+    /// Signs the facts that the nodes have shown, unless enough others have, or the log says something else now.
+    async fn sign(&self, memory: &mut ObserverMemory) -> Result<Next, StepError> {
+        let now = self.custody.now();
+        if now >= memory.next_signature {
+            let contents: BTreeMap<_, _> = self.custody.read(|state| {
+                let mut unsigned = self.unsigned();
+                unsigned.retain(|fact, content| {
+                    self.is_awaited(state, *fact) && fact_content(state, *fact) == Some(*content)
+                });
+                unsigned.iter().take(MAX_FACTS).map(|(fact, content)| (*fact, *content)).collect()
+            });
+            if contents.is_empty() {
+                return Ok(Next::Done);
+            }
+            // The server refuses whenever the log has changed meanwhile, so no refusal may set this item aside.
+            let recorded = self.custody.observe(&contents).await;
+            recorded.map_err(|error| StepError::Unavailable(error.to_string()))?;
+            if contents.len() == MAX_FACTS {
+                return Ok(Next::Continue);
+            }
+            memory.next_signature =
+                after(now, self.settings.poll().saturating_mul(POLLS_PER_SIGNATURE));
+        }
+        Ok(Next::Wait(Wait::new("the next signature").until(memory.next_signature)))
+    }
+}
+
+fn with_alarm(wait: Wait) -> Wait {
+    let action = "look at the chain yourself. If the observer's node is right, the custody server may be stolen: \
+                  stop the signers";
+    wait.alarm(Role::Officer, action)
+}

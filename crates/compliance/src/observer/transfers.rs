@@ -1,0 +1,275 @@
+//! Looks up the transactions of transfers. A payment that the log calls confirmed must be in its block. And the money of a
+//! payment is freed, or paid by a transaction that only time excludes, once observers see that no attempt can pay.
+
+use super::{Observer, ObserverMemory, chain::Chain};
+use std::collections::BTreeMap;
+use strongroom_chains::{Decoded, TransferContext};
+use strongroom_domain::{
+    Digest, Network, State, Timestamp, TransferId, fact_content,
+    observation::ChainFact,
+    transfer::{Confirmed, ReturnPurpose, Transfer},
+    wallet::SingleUse,
+};
+use strongroom_job_worker::{Next, StepError, Wait};
+use strongroom_node_clients::{Inclusion, TransactionStatus};
+
+/// A transfer under way is looked up once in so many poll intervals.
+const POLLS_PER_LOOK: u32 = 5;
+/// How far below the tip a node without an index searches a transaction at first: two weeks of Bitcoin's blocks.
+const SEARCH_DEPTH: u64 = 2_016;
+
+#[derive(Default)]
+pub(super) struct TransferMemory {
+    /// The payment that the log has called confirmed. It is kept here, because where no rule demands observers, the server
+    /// can settle it at once. Then the log's state forgets its transaction.
+    payment: Option<ClaimedPayment>,
+    is_payment_on_chain: bool,
+    /// The height up to which the chain has no transaction that would end the transfer.
+    absent_until: Option<u64>,
+    /// The content, the number of transactions and the tip at the last search.
+    last_look: Option<(Digest, usize, u64)>,
+}
+
+#[derive(PartialEq, Eq)]
+struct ClaimedPayment {
+    network: Network,
+    confirmed: Confirmed,
+    /// The confirmations that the policy demands.
+    confirmations: u32,
+    content: Digest,
+}
+
+/// A transfer that observers must look at before it can end unpaid.
+struct OpenTransfer {
+    fact: ChainFact,
+    content: Digest,
+    /// The confirmations that no reorganisation is expected to undo.
+    settled_after: u64,
+    /// Whether nothing but its expiry excludes a transaction.
+    must_expire: bool,
+    /// Whether its transactions have an account nonce.
+    has_nonce: bool,
+    /// The signed transactions that may exclude all payments without making one, and what each is for.
+    unpaying_transactions: Vec<(String, Option<ReturnPurpose>)>,
+    /// All attempts, also those whose signatures the server may hide.
+    attempts: Vec<Decoded>,
+}
+
+impl Observer {
+    /// `chain` is `None` once the log has closed the transfer.
+    pub(super) async fn look_at_transfer(
+        &self,
+        chain: Option<&Chain>,
+        id: TransferId,
+        memory: &mut ObserverMemory,
+    ) -> Result<Next, StepError> {
+        let transfer_memory = memory.transfer.get_or_insert_default();
+        let open_transfer = self.custody.read(|state| {
+            transfer_memory.note(state, id);
+            self.open_transfer(state, id)
+        });
+        if let Some(objection) = self.objection_to_payment(transfer_memory).await? {
+            return Ok(self.disagree(objection, memory));
+        }
+        if let Some(payment) =
+            transfer_memory.payment.as_ref().filter(|_| transfer_memory.is_payment_on_chain)
+        {
+            self.agree(ChainFact::Paid(id), payment.content);
+        }
+        let Some(chain) = chain else { return Ok(Next::Done) };
+        let Some(open_transfer) = open_transfer else {
+            return Ok(Next::Wait(Wait::new("its next entry")));
+        };
+        let is_unpaid = memory.confirmed_content == Some(open_transfer.content)
+            || if open_transfer.must_expire {
+                have_all_ended(chain, &open_transfer).await?
+            } else {
+                is_excluded(chain, &open_transfer, transfer_memory).await?
+            };
+        if is_unpaid {
+            memory.confirmed_content = Some(open_transfer.content);
+            self.agree(open_transfer.fact, open_transfer.content);
+        }
+        let pause = self.settings.poll().saturating_mul(POLLS_PER_LOOK);
+        Ok(Next::Wait(self.wait("its outcome on the chain", pause)))
+    }
+
+    fn open_transfer(&self, state: &State, id: TransferId) -> Option<OpenTransfer> {
+        let fact = ChainFact::unpaid(state.transfers.get(&id)?)
+            .filter(|fact| self.is_awaited(state, *fact))?;
+        let context = TransferContext::of(state, id).ok()?;
+        let policy = &state.charter.in_force().ok()?.policy;
+        let attempts = context.decode_all().ok()?;
+        let has_nonce = matches!(context.shared().ok()?, Some(SingleUse::Nonce(_)));
+        let unpaying_transactions = context.attempts.complete.iter().filter(|(number, attempt)| {
+            (excludes(has_nonce, attempt.returns, true)
+                || excludes(has_nonce, attempt.returns, false))
+                && attempts
+                    .get(number)
+                    .is_some_and(|decoded| conflicts_with_all(decoded, &attempts))
+        });
+        let unpaying_transactions = unpaying_transactions
+            .map(|(_, attempt)| (attempt.signed.transaction.clone(), attempt.returns))
+            .collect();
+        Some(OpenTransfer {
+            fact,
+            content: fact_content(state, fact)?,
+            settled_after: policy.settled_after(context.wallet.holding.network).into(),
+            must_expire: context.next_at().ok()?.is_some(),
+            has_nonce,
+            unpaying_transactions,
+            attempts: attempts.into_values().collect(),
+        })
+    }
+
+    /// Says why the chain doesn't show a payment as the log has it. `None` if it does, or if none is confirmed.
+    async fn objection_to_payment(
+        &self,
+        memory: &mut TransferMemory,
+    ) -> Result<Option<String>, StepError> {
+        let unchecked = memory.payment.as_ref().filter(|_| !memory.is_payment_on_chain);
+        let Some(ClaimedPayment { network, confirmed, confirmations, .. }) = unchecked else {
+            return Ok(None);
+        };
+        let Some(chain) = self.chains.get(network) else { return Ok(None) };
+        let Confirmed { transaction, block, fee, .. } = confirmed;
+        let objection = match chain.node.status(transaction, block.height).await? {
+            TransactionStatus::Unknown | TransactionStatus::InMempool => {
+                "no block has it".to_owned()
+            }
+            TransactionStatus::InBlock(Inclusion { at, .. }) if at != *block => {
+                format!("it is in block {} {}", at.height, at.hash)
+            }
+            TransactionStatus::InBlock(Inclusion { succeeded: false, .. }) => {
+                "it has failed".to_owned()
+            }
+            TransactionStatus::InBlock(Inclusion { cost: Some(cost), .. })
+                if cost != *fee && confirmed.child.is_none() =>
+            {
+                format!("it cost {cost} units, not {fee}")
+            }
+            TransactionStatus::InBlock(inclusion)
+                if inclusion.confirmations < u64::from(*confirmations) =>
+            {
+                format!("it has fewer than {confirmations} confirmations")
+            }
+            TransactionStatus::InBlock(_) => {
+                memory.is_payment_on_chain = true;
+                return Ok(None);
+            }
+        };
+        let height = block.height;
+        Ok(Some(format!(
+            "the log says that {transaction} paid in block {height} of {network}, but {objection}"
+        )))
+    }
+}
+
+impl TransferMemory {
+    /// Notes the payment that the log calls confirmed, or that a reorganisation has undone it.
+    fn note(&mut self, state: &State, id: TransferId) {
+        let payment = claimed_payment(state, id);
+        if state.open_transfers.contains(&id) && payment != self.payment {
+            self.payment = payment;
+            self.is_payment_on_chain = false;
+        }
+    }
+}
+
+fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
+    let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
+    let network = payment.attempts.request.intent.network();
+    Some(ClaimedPayment {
+        network,
+        confirmed: payment.confirmed.clone(),
+        confirmations: *state.charter.in_force().ok()?.policy.confirmations.get(&network)?,
+        content: fact_content(state, ChainFact::Paid(id))?,
+    })
+}
+
+/// Whether a transaction that paid nobody has used the UTXOs, nonce or receipt that all attempts need, and is settled.
+async fn is_excluded(
+    chain: &Chain,
+    transfer: &OpenTransfer,
+    memory: &mut TransferMemory,
+) -> Result<bool, StepError> {
+    if transfer.unpaying_transactions.is_empty() {
+        return Ok(false);
+    }
+    // A search without an index is expensive, and finds nothing new without a new block.
+    let tip = chain.tip_height().await?;
+    if memory.last_look == Some((transfer.content, transfer.unpaying_transactions.len(), tip)) {
+        return Ok(false);
+    }
+    let since = memory.absent_until.unwrap_or(tip.saturating_sub(SEARCH_DEPTH));
+    let mut confirmations = None;
+    for (transaction, purpose) in &transfer.unpaying_transactions {
+        if let TransactionStatus::InBlock(block) = chain.node.status(transaction, since).await?
+            && excludes(transfer.has_nonce, *purpose, block.succeeded)
+        {
+            confirmations = Some(block.confirmations);
+        }
+    }
+    memory.last_look = Some((transfer.content, transfer.unpaying_transactions.len(), tip));
+    if confirmations.is_none() {
+        memory.absent_until = Some(tip);
+    }
+    Ok(confirmations >= Some(transfer.settled_after))
+}
+
+/// Whether a transaction uses something that every payment among the attempts needs. Signers have checked this only for
+/// the log that they see. A server could show the observer another one, with the cancellation of an older transfer.
+fn conflicts_with_all(transaction: &Decoded, attempts: &BTreeMap<u32, Decoded>) -> bool {
+    let mut payments = attempts.values().filter(|attempt| !attempt.payments.is_empty());
+    payments.all(|payment| payment.takes.keys().any(|used| transaction.takes.contains_key(used)))
+}
+
+/// Whether a transaction in a block has made every payment of its transfer impossible, without paying anybody.
+const fn excludes(has_nonce: bool, purpose: Option<ReturnPurpose>, has_succeeded: bool) -> bool {
+    // A failed transaction uses up its nonce. On other networks it uses up nothing.
+    match purpose {
+        Some(ReturnPurpose::Cancellation) => has_succeeded || has_nonce,
+        Some(ReturnPurpose::Child { .. }) => false,
+        None => !has_succeeded && has_nonce,
+    }
+}
+
+/// Whether each attempt has failed in a block, or has expired without one. Only the time of a final block counts, because
+/// a chain that has halted can still take an old transaction when it goes on.
+async fn have_all_ended(chain: &Chain, transfer: &OpenTransfer) -> Result<bool, StepError> {
+    // The time is read first, so a transaction that is unknown afterwards is in no block up to that time.
+    let final_time = chain.node.final_time().await?.unwrap_or(Timestamp::EPOCH);
+    for Decoded { id, expires, .. } in &transfer.attempts {
+        let Some(transaction) = id else { return Ok(false) };
+        let has_ended = match chain.node.status(transaction, 0).await? {
+            TransactionStatus::InBlock(block) => {
+                !block.succeeded && block.confirmations >= transfer.settled_after
+            }
+            TransactionStatus::InMempool => false,
+            TransactionStatus::Unknown => expires.is_some_and(|expires| expires < final_time),
+        };
+        if !has_ended {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_failed_transaction_excludes_others_only_by_its_nonce() {
+        let cancellation = Some(ReturnPurpose::Cancellation);
+        for purpose in [None, cancellation] {
+            assert!(excludes(true, purpose, false));
+            assert!(!excludes(false, purpose, false));
+        }
+        for has_nonce in [false, true] {
+            assert!(excludes(has_nonce, cancellation, true));
+            assert!(!excludes(has_nonce, None, true));
+            assert!(!excludes(has_nonce, Some(ReturnPurpose::Child { parent: 1 }), true));
+        }
+    }
+}

@@ -1,0 +1,204 @@
+//! Follows the log, starts the observer, and sends alarms to the program's own webhooks. `strongroom observe` does only
+//! this, and the compliance server adds its other jobs. Alarms never pass through the custody server, because it may be
+//! stolen.
+
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+
+use anyhow::{Result, anyhow, ensure};
+use strongroom_api::{
+    alarms::{Alarm, AlarmBoard},
+    clock,
+    config::NodeConfig,
+    connections::stop_signal,
+    state::ServerState,
+    webhooks::{Endpoint, Outbox, Webhooks},
+};
+use strongroom_client::approval_key::ApprovalKey;
+use strongroom_domain::{Network, charter::Role};
+use strongroom_job_worker::Worker;
+use strongroom_node_clients::ChainNode;
+use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
+use strongroom_store::{LogLocation, Options};
+use tokio::{
+    runtime::Runtime,
+    time::{sleep, timeout},
+};
+
+use super::Config;
+use crate::{Custody, Settings, observer};
+
+/// The folder in `data` with the open alarms and the messages to webhooks.
+const ALARMS_FOLDER: &str = "alarms";
+/// The time that webhooks have for the last alarm. If one is unavailable, the next start tries again.
+const LAST_ALARM_TIMEOUT: Duration = Duration::from_secs(30);
+/// The pause between two checks whether the last alarm was delivered.
+const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+/// The verified log, the nodes with which it is compared, and the way to raise alarms.
+pub(super) struct LogWatch<'a> {
+    config: &'a Config,
+    pub(super) custody: Custody,
+    nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
+    /// Encrypts the stored alarms. `None` if no webhook is configured.
+    sealer: Option<Arc<Sealer>>,
+}
+
+/// Runs only the observer, until SIGTERM or SIGINT.
+pub(crate) fn observe(config: &Config) -> Result<()> {
+    ensure!(
+        !config.nodes.is_empty(),
+        "an observer needs chain nodes of its own: add [[nodes]] to its configuration"
+    );
+    let log_watch = LogWatch::open(config, &read_secret(&config.passphrase_file)?)?;
+    ensure!(
+        log_watch.is_observer(),
+        "the charter doesn't give machine {} the role observer",
+        config.machine
+    );
+    Runtime::new()?.block_on(observe_until_stopped(&log_watch))
+}
+
+async fn observe_until_stopped(log_watch: &LogWatch<'_>) -> Result<()> {
+    let stop_requested = stop_signal()?;
+    let worker = log_watch.start().await?;
+    let handle = worker.handle();
+    let ended = tokio::select! {
+        reason = handle.failed() => Err(anyhow!(reason)),
+        () = stop_requested => Ok(()),
+    };
+    log_watch.stop(worker).await;
+    ended
+}
+
+/// Creates the clients of the configured nodes.
+fn node_clients(config: &Config) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>> {
+    for node in &config.nodes {
+        ensure!(
+            !node.network.has_own_node(),
+            "[[nodes]] {}: only the institution's own node knows its payments, so nobody can observe it: remove it",
+            node.network
+        );
+    }
+    let pin = |_: &Path| Err("an observer can't use a certificate_file: remove it".to_owned());
+    Ok(NodeConfig::clients(&config.nodes, pin)?)
+}
+
+impl<'a> LogWatch<'a> {
+    /// Checks the configuration, and reads the whole log. Blocks until the custody server has shown it.
+    pub(super) fn open(config: &'a Config, passphrase: &Secret) -> Result<Self> {
+        config.log.init();
+        outlive_terminal()?;
+        let nodes = node_clients(config)?;
+        let data = config.folder()?;
+        let sealer = if Endpoint::all(&config.webhooks)?.is_empty() {
+            None
+        } else {
+            Some(Arc::new(Sealer::open_or_create(&data.join(ALARMS_FOLDER), passphrase)?))
+        };
+        let key = ApprovalKey::open(&config.key, passphrase)?;
+        let sign = Arc::new(move |text: &str| Ok::<_, String>(key.sign(text)));
+        let server = config.server.clone();
+        let genesis = config.genesis;
+        let machine = config.machine;
+        let custody = Custody::open(Settings { data, server, genesis, machine, sign })?;
+        let log_watch = Self { config, custody, nodes, sealer };
+        if let Err(finding) = log_watch.custody.catch_up() {
+            Runtime::new()?.block_on(log_watch.raise_last_alarm(finding.to_string()));
+            return Err(finding.into());
+        }
+        Ok(log_watch)
+    }
+
+    fn is_observer(&self) -> bool {
+        let id = self.config.machine;
+        self.custody.read(|state| {
+            let charter = state.charter.in_force();
+            charter.is_ok_and(|charter| charter.observers().any(|machine| machine.id == id))
+        })
+    }
+
+    /// Starts a worker whose alarms go to the webhooks. It runs the observer if there are nodes.
+    pub(super) async fn start(&self) -> Result<Worker> {
+        let mut worker = Worker::new(&self.custody);
+        if let Some(sealer) = &self.sealer {
+            let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
+            worker.start(board);
+        }
+        if self.nodes.is_empty() {
+            return Ok(worker);
+        }
+        if !self.is_observer() {
+            tracing::warn!(
+                machine = %self.config.machine,
+                "the charter doesn't give this machine the role observer, so it can only raise alarms"
+            );
+        }
+        let settings = self.config.observer;
+        observer::start(&mut worker, self.custody.clone(), self.nodes.clone(), settings);
+        tracing::info!(networks = self.nodes.len(), "observing");
+        Ok(worker)
+    }
+
+    /// Stops the jobs. If the program must end because of the log, webhooks hear of that afterwards, so that no job works
+    /// on a wrong log meanwhile.
+    pub(super) async fn stop(&self, worker: Worker) {
+        let handle = worker.handle();
+        worker.stop().await;
+        if let Some(reason) = handle.fatal_error() {
+            self.raise_last_alarm(reason).await;
+        }
+    }
+
+    async fn start_webhooks(
+        &self,
+        sealer: &Arc<Sealer>,
+        worker: &mut Worker,
+    ) -> Result<(Webhooks, AlarmBoard)> {
+        let folder = self.config.data.join(ALARMS_FOLDER);
+        // The location only tells `ServerState` to use SQLite, so `log.db` is never opened.
+        let location = LogLocation::Sqlite(folder.join("log.db"));
+        let file = folder.join("state.db");
+        let options = Options::default();
+        let state = ServerState::open(&location, &options, &file, Arc::clone(sealer)).await?;
+        let outbox = Outbox::open(&folder.join("webhooks.db"))?;
+        let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox, state.clone());
+        webhooks.start_without_events(worker);
+        let board = AlarmBoard::open(worker.handle(), webhooks.clone(), state).await;
+        Ok((webhooks, board))
+    }
+
+    /// Tells the webhooks that the log can't be followed any more. A failure is only logged, because the program ends with
+    /// the reason anyway.
+    async fn raise_last_alarm(&self, reason: String) {
+        let Some(sealer) = &self.sealer else { return };
+        let alarm = Alarm {
+            job: "log".to_owned(),
+            subject: "the log is wrong, or can't be copied".to_owned(),
+            reason,
+            since: clock::now(),
+            action: "read why the program has ended. If the log is wrong, stop the signers"
+                .to_owned(),
+            role: Role::Officer,
+            items: 1,
+        };
+        match timeout(LAST_ALARM_TIMEOUT, self.deliver(sealer, alarm)).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::error!(%error, "the last alarm can't be sent"),
+            Err(_elapsed) => tracing::error!("a webhook hasn't taken the last alarm"),
+        }
+    }
+
+    /// Raises an alarm with a worker of its own, and waits until the outbox is empty.
+    async fn deliver(&self, sealer: &Arc<Sealer>, alarm: Alarm) -> Result<()> {
+        let mut worker = Worker::new(&self.custody);
+        let (webhooks, board) = self.start_webhooks(sealer, &mut worker).await?;
+        board.raise(alarm).await?;
+        for endpoint in webhooks.endpoints() {
+            while webhooks.outbox().queue_status(endpoint.name())?.waiting > 0 {
+                sleep(DELIVERY_POLL_INTERVAL).await;
+            }
+        }
+        worker.stop().await;
+        Ok(())
+    }
+}

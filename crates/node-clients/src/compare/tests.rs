@@ -1,0 +1,422 @@
+//! Not every deviation between the log and the chain is a difference: what is on its way, or waits for confirmations,
+//! is none. Most tests compare the wallet of a [`WalletLog`] with what a node reports.
+
+use super::*;
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
+    Network, PersonId, ProposalId, SignerId, State, Stream, Timestamp, TransferId, WalletId,
+    account::{AccountEvent, Opened},
+    deposit::{BlockRef, DepositEvent, DepositSeen, Matured, Origin},
+    policy::{PolicyDecision, Quorums},
+    reconciliation::{DifferenceKind, Gap},
+    transfer::{Approved, AttemptAuthorised, AttemptSigned, Requested, TransferEvent},
+    wallet::{
+        AddressDerived, Coin, CoinAdded, CoinRemoved, CoinsReserved, CoinsSpent, Created,
+        FundsReceived, OutPoint, Tier, WalletEvent,
+    },
+};
+use uuid::Uuid;
+
+const WALLET: WalletId = WalletId(Uuid::from_u128(1));
+const TRANSFER: TransferId = TransferId(Uuid::from_u128(2));
+const ACCOUNT: AccountId = AccountId(Uuid::from_u128(3));
+const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
+const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
+/// The number of confirmations that the policy demands.
+const REQUIRED: u32 = 3;
+/// Just enough confirmations.
+const DEEP: u64 = 3;
+
+fn outpoint(n: u8) -> OutPoint {
+    OutPoint { txid: format!("{n:02x}").repeat(32).into(), vout: 0 }
+}
+
+/// UTXO `n` at the wallet's address, as a node reports it.
+fn utxo(n: u8, amount: u128, confirmations: u64) -> Held {
+    let address = "rltc1qours".parse().unwrap();
+    let outpoint = Some(outpoint(n));
+    Held { address, asset: LTC, amount: Amount::new(amount), outpoint, confirmations }
+}
+
+/// The log's state, with one wallet.
+struct WalletLog(State);
+
+impl WalletLog {
+    fn on(network: Network) -> Self {
+        let mut book = Self(State::default());
+        let key = KeyId(Uuid::from_u128(4));
+        book.wallet(Created { network, key, tier: Tier::Hot });
+        let address = "rltc1qours".parse().unwrap();
+        let path = AddressPath::OWN;
+        book.wallet(AddressDerived { address, path, account: Some(ACCOUNT) });
+        book
+    }
+
+    fn put(&mut self, stream: Stream, event: impl Into<Event>) {
+        self.0.apply(stream, &event.into(), Timestamp::EPOCH).unwrap();
+    }
+
+    fn wallet(&mut self, event: impl Into<WalletEvent>) {
+        self.put(Stream::Wallet(WALLET), event.into());
+    }
+
+    fn transfer(&mut self, event: impl Into<TransferEvent>) {
+        self.put(Stream::Transfer(TRANSFER), event.into());
+    }
+
+    fn received(&mut self, n: u128, asset: Asset, amount: u128) {
+        let deposit = DepositId(Uuid::from_u128(n));
+        let path = AddressPath::OWN;
+        self.wallet(FundsReceived { deposit, path, asset, amount: Amount::new(amount) });
+    }
+
+    fn coin(&mut self, n: u8, amount: u128) {
+        let path = AddressPath::OWN;
+        let coin = Coin::new(outpoint(n), Amount::new(amount), path);
+        self.wallet(CoinAdded { coin });
+    }
+
+    /// Reserves UTXO `n`, and signs a transaction that spends it and has the id of `transaction`.
+    fn signed(&mut self, n: u8, transaction: &OutPoint) {
+        let intent = Intent {
+            transfer: TRANSFER,
+            account: ACCOUNT,
+            wallet: WALLET,
+            network: LTC.network(),
+            asset: LTC,
+            includes_fee: false,
+            destination: "rltc1qpayee".parse().unwrap(),
+            request: None,
+            to_contract: false,
+            fees_from: ACCOUNT,
+            amount: Amount::new(1),
+            fee_cap: Amount::new(1),
+        };
+        let decision = PolicyDecision {
+            policy_version: 1,
+            verdicts: Vec::new(),
+            quorums: Quorums::default(),
+            delay_s: 0,
+            checks: [].into(),
+            priced: None,
+        };
+        let proposal = Some(ProposalId(Uuid::from_u128(5)));
+        let maker = PersonId(Uuid::from_u128(6));
+        let client = ClientId(Uuid::from_u128(8));
+        self.transfer(Requested {
+            intent,
+            maker,
+            proposal,
+            client,
+            refills: None,
+            decision,
+            cleared_until: None,
+        });
+        self.transfer(Approved {});
+        self.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(n)] });
+        self.transfer(AttemptAuthorised {
+            attempt: 1,
+            unsigned: Bytes(vec![1]),
+            fee: Amount::new(1),
+            key: KeyId(Uuid::from_u128(4)),
+            signers: vec![SignerId(Uuid::from_u128(7))],
+        });
+        let raw = Bytes(vec![2]);
+        let transaction = transaction.txid.to_string();
+        self.transfer(AttemptSigned { attempt: 1, raw, transaction });
+    }
+
+    fn recorded(&self) -> RecordedFunds {
+        self.copied().0
+    }
+
+    /// What the log knows of the wallet's funds, and the items that may be at its addresses.
+    fn copied(&self) -> (RecordedFunds, Items) {
+        let mut items = Items::new();
+        let mut recorded = RecordedFunds::begin(&self.0, WALLET).unwrap();
+        let mut addresses = Vec::new();
+        while recorded.copy_addresses(&self.0, WALLET, &mut addresses, &mut items) {}
+        while recorded.copy_coins(&self.0, WALLET) {}
+        let holding = self.0.wallets[&WALLET].holding().unwrap();
+        assert!(addresses.iter().eq(holding.addresses.keys()));
+        (recorded, items)
+    }
+
+    fn compare_all(&self, recorded: &RecordedFunds, held: &[Held]) -> Vec<DifferenceKind> {
+        let is_recorded = |outpoint: &OutPoint| is_recorded(&self.0, WALLET, outpoint);
+        recorded.compare(WALLET, held, REQUIRED, &block(), is_recorded)
+    }
+
+    /// Compares with the result of a scan that began when the log knew `recorded`. The wallet must
+    /// have only one asset.
+    fn compare(&self, recorded: &RecordedFunds, held: &[Held]) -> DifferenceKind {
+        let mut results = self.compare_all(recorded, held);
+        assert_eq!(results.len(), 1);
+        results.remove(0)
+    }
+
+    fn gap(&self, held: &[Held]) -> Gap {
+        self.compare(&self.recorded(), held).gap()
+    }
+}
+
+fn block() -> BlockRef {
+    BlockRef { height: 9, hash: "09".repeat(32) }
+}
+
+#[test]
+fn a_utxo_that_the_chain_lacks_is_a_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
+    let what = book.compare(&book.recorded(), &[]);
+    let ledger = Amount::new(500);
+    let chain = Amount::ZERO;
+    let wallet = WALLET;
+    let asset = LTC;
+    let address = None;
+    let expected =
+        DifferenceKind::Balance { wallet, asset, ledger, chain, address, block: block() };
+    assert_eq!(what, expected);
+    assert_eq!(what.gap(), Gap::Less(Amount::new(500)), "the chain lacks the UTXO");
+}
+
+#[test]
+fn each_asset_of_a_utxo_is_compared() {
+    let ada = Network::CARDANO.native_asset();
+    let usdx = "cardano/usdx".parse().unwrap();
+    let mut book = WalletLog::on(Network::CARDANO);
+    let coin = Coin::new(outpoint(1), Amount::new(500), AddressPath::OWN);
+    book.wallet(CoinAdded { coin: Coin { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
+    let held = |asset, amount| Held { asset, ..utxo(1, amount, DEEP) };
+    let gaps = |holdings: &[Held]| {
+        let results = book.compare_all(&book.recorded(), holdings);
+        results.iter().map(DifferenceKind::gap).collect::<Vec<_>>()
+    };
+    assert_eq!(gaps(&[held(ada, 500), held(usdx, 7)]), [Gap::None, Gap::None]);
+    assert_eq!(gaps(&[held(ada, 500)]), [Gap::None, Gap::Less(Amount::new(7))]);
+}
+
+#[test]
+fn an_unrecorded_utxo_is_a_difference_once_it_is_confirmed() {
+    let book = WalletLog::on(Network::LITECOIN_REGTEST);
+    assert_eq!(book.gap(&[utxo(9, 70, DEEP - 1)]), Gap::None);
+    assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::More(Amount::new(70)));
+}
+
+/// A deposit of 70.
+fn seen(asset: Asset) -> (Stream, DepositSeen) {
+    let place = outpoint(9).to_string();
+    let deposit = DepositId::of(asset.network(), &place);
+    let seen = DepositSeen {
+        wallet: WALLET,
+        address: "rltc1qours".parse().unwrap(),
+        account: ACCOUNT,
+        asset,
+        amount: Amount::new(70),
+        origin: Origin::Payment,
+        place,
+        block: BlockRef { height: 1, hash: "00".repeat(32) },
+        senders: None,
+    };
+    (Stream::Deposit(deposit), seen)
+}
+
+#[test]
+fn a_deposit_that_waits_for_confirmations_is_no_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    let (deposit, seen) = seen(LTC);
+    book.put(deposit, DepositEvent::from(seen));
+    assert_eq!(book.gap(&[utxo(9, 70, DEEP)]), Gap::None);
+}
+
+/// Otherwise people could credit it as a difference, and compliance once more.
+#[test]
+fn a_deposit_that_waits_for_compliance_is_no_difference() {
+    for asset in [LTC, ETH] {
+        let mut book = WalletLog::on(asset.network());
+        let (deposit, seen) = seen(asset);
+        book.put(deposit, DepositEvent::from(seen));
+        book.put(deposit, DepositEvent::from(Matured { confirmations: REQUIRED }));
+        assert_eq!(book.gap(&[Held { asset, ..utxo(9, 70, DEEP) }]), Gap::None, "{asset}");
+    }
+}
+
+#[test]
+fn a_change_during_a_scan_is_no_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    let recorded = book.recorded();
+    // A deposit is credited, and the earlier UTXO is spent.
+    book.coin(2, 70);
+    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    book.wallet(CoinsSpent { transfer: TRANSFER });
+    let holdings = [utxo(1, 500, DEEP), utxo(2, 70, DEEP)];
+    assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
+    assert_eq!(book.compare(&recorded, &holdings[..1]).gap(), Gap::None);
+}
+
+/// Tests copy two at a time.
+#[test]
+fn a_change_while_a_wallet_is_copied_is_no_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    for n in 1..=5 {
+        book.coin(n, 500);
+    }
+    let mut recorded = RecordedFunds::begin(&book.0, WALLET).unwrap();
+    assert!(recorded.copy_coins(&book.0, WALLET), "there are more");
+    book.coin(0, 70);
+    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
+    while recorded.copy_coins(&book.0, WALLET) {}
+    let coins = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
+    let holdings = coins.map(|(n, amount)| utxo(n, amount, DEEP));
+    assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
+    let lacks = book.compare(&recorded, &holdings[..5]).gap();
+    assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
+}
+
+#[test]
+fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    book.signed(1, &outpoint(2));
+    // Before the transaction is in a block, and after, with its change.
+    assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
+    assert_eq!(book.gap(&[utxo(2, 400, DEEP)]), Gap::None);
+}
+
+#[test]
+fn a_reserved_utxo_must_still_be_on_the_chain() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    assert_eq!(book.gap(&[]), Gap::Less(Amount::new(500)));
+}
+
+#[test]
+fn a_utxo_that_a_reorganisation_removed_is_no_difference() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    book.wallet(CoinRemoved { outpoint: outpoint(1) });
+    assert_eq!(book.gap(&[]), Gap::None);
+}
+
+#[test]
+fn any_deviation_of_a_balance_is_a_difference() {
+    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    book.received(8, ETH, 900);
+    let balance = |chain: u128| Held { asset: ETH, outpoint: None, ..utxo(0, chain, 1) };
+    let gap = |chain: u128| book.gap(&[balance(chain)]);
+    assert_eq!(gap(900), Gap::None);
+    assert_eq!(gap(901), Gap::More(Amount::new(1)));
+    assert_eq!(gap(0), Gap::Less(Amount::new(900)));
+    let recorded = book.recorded();
+    book.received(8, ETH, 100);
+    let gap = book.compare(&recorded, &[balance(900)]).gap();
+    assert_eq!(gap, Gap::None, "what is credited meanwhile is no difference");
+}
+
+#[test]
+fn a_surplus_names_its_address_unless_there_are_several() {
+    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    let path = AddressPath::deposit(1);
+    let client: Address = "rltc1qclient".parse().unwrap();
+    let account = Some(ACCOUNT);
+    book.wallet(AddressDerived { address: client.clone(), path, account });
+    book.received(8, ETH, 900);
+    let at = |address: &Address, chain: u128| Held {
+        address: address.clone(),
+        asset: ETH,
+        outpoint: None,
+        ..utxo(0, chain, 1)
+    };
+    let own: Address = "rltc1qours".parse().unwrap();
+    let where_is = |own_chain, client_chain| {
+        let holdings = [at(&own, own_chain), at(&client, client_chain)];
+        let DifferenceKind::Balance { address, .. } = book.compare(&book.recorded(), &holdings)
+        else {
+            panic!()
+        };
+        address
+    };
+    assert_eq!(where_is(900, 5), Some(client.clone()));
+    assert_eq!(where_is(890, 5), Some(client.clone()), "another address has less");
+    assert_eq!(where_is(901, 5), None);
+}
+
+/// Tests copy two addresses at a time.
+/// Items are expected where the log has them, and where their client can get them.
+#[test]
+fn items_are_looked_for_wherever_they_are_expected() {
+    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    let item = |text: &str| text.parse::<Asset>().unwrap();
+    let seventh = item("ethereum-dev/bayc#7");
+    let eighth = item("ethereum-dev/bayc#8");
+    let [client, other] = [8, 9].map(|n| ClientId(Uuid::from_u128(n)));
+    let of_other = AccountId(Uuid::from_u128(10));
+    for (account, client, asset) in [
+        (ACCOUNT, client, ETH),
+        (of_other, other, ETH),
+        (AccountId::of(client, seventh), client, seventh),
+        (AccountId::of(client, item("ethereum/bayc#7")), client, item("ethereum/bayc#7")),
+    ] {
+        book.put(Stream::Account(account), AccountEvent::from(Opened { client, asset }));
+    }
+    for (n, account) in [(1, ACCOUNT), (2, of_other), (3, ACCOUNT)] {
+        let address = format!("rltc1qclient{n}").parse().unwrap();
+        let path = AddressPath::deposit(n);
+        book.wallet(AddressDerived { address, path, account: Some(account) });
+    }
+    book.received(8, eighth, 1);
+    let expected = [
+        ("rltc1qclient1", BTreeSet::from([seventh])),
+        ("rltc1qclient3", [seventh].into()),
+        ("rltc1qours", [seventh, eighth].into()),
+    ];
+    let expected = expected.map(|(address, items)| (address.parse().unwrap(), items));
+    assert_eq!(book.copied().1, Items::from(expected));
+}
+
+#[test]
+fn each_asset_of_a_wallet_is_compared_by_itself() {
+    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
+    book.received(8, ETH, 900);
+    book.received(9, usdc, 50);
+    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let other: Asset = "ethereum-dev/dai".parse().unwrap();
+    let holdings = [held(ETH, 900), held(other, 7)];
+    let compared = book.compare_all(&book.recorded(), &holdings);
+    let gaps: BTreeMap<String, Gap> =
+        compared.iter().map(|what| (what.about().to_string(), what.gap())).collect();
+    let gap = |asset: Asset| gaps[&format!("{asset} in wallet {WALLET}")];
+    assert_eq!((gap(ETH), gap(usdc)), (Gap::None, Gap::Less(Amount::new(50))));
+    assert_eq!(gap(other), Gap::More(Amount::new(7)), "it arrived before it was admitted");
+}
+
+/// Anybody can make them, as often as they like.
+#[test]
+fn too_many_items_of_strangers_are_a_difference_like_others() {
+    let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+    book.received(8, ETH, 900);
+    let sword: Asset = "ethereum-dev/swords#7".parse().unwrap();
+    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
+    let client = Held { address: "rltc1qclient".parse().unwrap(), ..held(sword, u128::MAX) };
+    let holdings = [held(ETH, 900), held(sword, u128::MAX), client];
+    let compared = book.compare_all(&book.recorded(), &holdings);
+    let gaps: Vec<_> = compared.iter().map(DifferenceKind::gap).collect();
+    assert_eq!(gaps, [Gap::None, Gap::More(Amount::new(u128::MAX))]);
+}
+
+#[test]
+fn a_comparison_says_what_a_wallet_has_of_each_asset() {
+    let usdc: Asset = "ethereum-dev/usdc".parse().unwrap();
+    let held = |asset: Asset, chain: u128| Held { asset, outpoint: None, ..utxo(0, chain, 1) };
+    // A token can be at several addresses of the wallet.
+    let holdings = vec![held(ETH, 900), held(usdc, 30), held(usdc, 10)];
+    let on_chain = totals(&[(WALLET, holdings)].into());
+    let expected = [((WALLET, ETH), Amount::new(900)), ((WALLET, usdc), Amount::new(40))];
+    assert_eq!(on_chain, expected.into());
+}

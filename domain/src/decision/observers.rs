@@ -1,0 +1,291 @@
+//! The server's word about a blockchain isn't enough where a lie would bring it money. Deposits, credits of differences,
+//! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
+//! decide every entry again, so they stop if the server doesn't wait.
+
+use super::{
+    Events,
+    clearance::arrived_deposit,
+    custody::{self, SeenDeposit},
+    facts::check_time,
+};
+use crate::{
+    Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, Rule, State, Stream,
+    Timestamp, WalletId,
+    charter::Role,
+    deposit::{Deposit, DepositSeen},
+    observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},
+    reconciliation::{DifferenceKind, Gap, ReconciliationEvent},
+    statement,
+    transfer::{Attempts, Transfer},
+};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Records what an observer has signed, as far as something waits for it.
+pub(super) fn observe(
+    state: &State,
+    observation: &Observation,
+    now: Timestamp,
+) -> Result<Events, Refusal> {
+    let Observation { facts, signed } = observation;
+    let invalid = |reason: String| Refusal::new(Rule::ObservationInvalid, reason);
+    let charter = state.charter.in_force()?;
+    let machine = charter.machines.get(&signed.machine);
+    let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
+        let reason = format!("{} is not a machine with the role observer", signed.machine);
+        return Err(Refusal::new(Rule::RoleMissing, reason));
+    };
+    if facts.len() > MAX_FACTS {
+        return Err(invalid(format!("an observation has at most {MAX_FACTS} facts")));
+    }
+    check_time(signed.at, now, Rule::ObservationInvalid)?;
+    // The hashes come from this log, so a signature about another block, log or policy doesn't verify.
+    let mut contents = BTreeMap::new();
+    for fact in facts {
+        let unknown = || invalid(format!("the log doesn't say that {fact}: leave that out"));
+        contents.insert(*fact, fact_content(state, *fact).ok_or_else(unknown)?);
+    }
+    let text = statement::observation(charter.log, signed, &contents);
+    if !statement::verify(&observer.key, &text, &signed.signature) {
+        return Err(invalid("the observer did not sign what the log says now".to_owned()));
+    }
+    let awaited = facts.iter().copied().filter(|fact| awaits_observer(state, *fact, observer.id));
+    Ok(record(ObservedBy::Observer(observer.id), awaited.collect()))
+}
+
+pub(crate) fn record(author: ObservedBy, facts: BTreeSet<ChainFact>) -> Events {
+    if facts.is_empty() {
+        return Events::default();
+    }
+    let observed = ReconciliationEvent::from(Observed { author, facts });
+    Events::default().with(Stream::Reconciliation, vec![observed])
+}
+
+/// Returns a hash of all that the log says about a fact, with the confirmations that the policy demands. Observers
+/// sign it. `None` if the log doesn't say so, or not any more.
+pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
+    match fact {
+        ChainFact::Deposit(id) => {
+            let seen = state.deposits.get(&id)?.seen()?;
+            hash_with_wallet(state, seen.wallet, seen)
+        }
+        ChainFact::Difference(id) => {
+            let difference = &state.reconciliation.get(id)?.what;
+            let DifferenceKind::Balance { wallet, asset, address, .. } = difference else {
+                return None;
+            };
+            let booked = booked_at(state, *wallet, address.as_ref()?, *asset)?;
+            hash_with_wallet(state, *wallet, &(difference, booked))
+        }
+        ChainFact::Paid(id) => {
+            let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
+            hash_with_wallet(state, payment.attempts.request.intent.wallet, &payment.confirmed)
+        }
+        ChainFact::Unpaid { .. } => {
+            let attempts = unpaid_attempts(state, fact)?;
+            let signed = attempts.complete.values().map(|attempt| &attempt.authorised);
+            let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
+            let authorised = signed.chain(superseded).chain([&attempts.current]);
+            let transactions: BTreeSet<_> = authorised
+                .map(|attempt| Digest::of(attempt.unsigned.as_slice()).to_string())
+                .collect();
+            let request = &attempts.request;
+            hash_with_wallet(state, request.intent.wallet, &(request.sender(), transactions))
+        }
+        ChainFact::Reserve { epoch, wallet } => {
+            // Observers compare the chain with today's log. The epoch still counts what a reorganisation has undone.
+            if state.reconciliation.observations.was_reorganised(wallet) {
+                return None;
+            }
+            let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
+            hash_with_wallet(state, wallet, &(reserve.block.as_ref()?, &reserve.assets))
+        }
+    }
+}
+
+/// Returns what the log has at an address, with the deposits that wait for compliance. A surplus is what the chain has
+/// beyond that. `None` while a deposit there waits for its confirmations, or a transfer is in doubt, because either could
+/// look like a surplus. This searches a week's deposits, which is rare enough.
+fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
+    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let path = holding.addresses.get(address)?.path;
+    if has_doubtful_transfer(state, wallet, address, path) {
+        return None;
+    }
+    let account = holding.funds.balance().ok()?.at(path);
+    let mut booked = account.assets.get(&asset).map_or(Amount::ZERO, |held| held.amount);
+    let is_here = |seen: &DepositSeen| seen.address == *address && seen.asset == asset;
+    for deposit in state.deposits.values().filter(|deposit| deposit.seen().is_some_and(is_here)) {
+        match deposit {
+            Deposit::Confirming(_) => return None,
+            Deposit::Checking { seen, .. } => booked = booked.checked_add(seen.amount)?,
+            Deposit::Unknown
+            | Deposit::Credited(_)
+            | Deposit::Reorganised(_)
+            | Deposit::Settled => {}
+        }
+    }
+    Some(booked)
+}
+
+/// Whether only the server says that a payment has left an address, or that an internal move hasn't arrived there yet.
+fn has_doubtful_transfer(
+    state: &State,
+    wallet: WalletId,
+    address: &Address,
+    path: AddressPath,
+) -> bool {
+    state.open_transfers.iter().any(|id| {
+        let Some(transfer) = state.transfers.get(id) else { return false };
+        let Some(Attempts { request, undone, .. }) = transfer.watched() else { return false };
+        let leaves = request.intent.wallet == wallet && request.sender() == path;
+        let arrives = request.internal.is_some() && request.intent.destination == *address;
+        if transfer.is_confirmed() {
+            leaves && missing_observers(state, ChainFact::Paid(*id)) > 0
+        } else {
+            arrives || (leaves && undone.is_some())
+        }
+    })
+}
+
+/// Hashes the content together with the wallet's network and key, because a hostile server could show an observer a log
+/// in which the same ids mean something else.
+fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -> Option<Digest> {
+    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let network = holding.network;
+    let key = &state.keys.get(&holding.key)?.existing().ok()?.public_key;
+    let policy = &state.charter.in_force().ok()?.policy;
+    let confirmations = policy.confirmations.get(&network);
+    let hashed = (network, key, confirmations, policy.settled_after(network), content);
+    serde_json::to_vec(&hashed).ok().map(|bytes| Digest::of(&bytes))
+}
+
+/// Returns the attempts of a fact about a transfer, unless another attempt has followed.
+fn unpaid_attempts(state: &State, fact: ChainFact) -> Option<&Attempts> {
+    let ChainFact::Unpaid { transfer, attempt } = fact else { return None };
+    let attempts = state.transfers.get(&transfer)?.attempts()?;
+    (attempts.current.attempt == attempt).then_some(attempts)
+}
+
+/// Returns how many observers the policy demands for a fact. `None` if nothing depends on the fact.
+fn required(state: &State, fact: ChainFact) -> Option<u8> {
+    let policy = &state.charter.in_force().ok()?.policy;
+    let for_wallet = |wallet: WalletId, asset: Asset| {
+        let holding = state.wallets.get(&wallet)?.holding().ok()?;
+        Some(policy.observers_of_wallet(wallet, holding, asset))
+    };
+    match fact {
+        ChainFact::Deposit(id) => {
+            let (Deposit::Confirming(seen) | Deposit::Checking { seen, .. }) =
+                state.deposits.get(&id)?
+            else {
+                return None;
+            };
+            Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))
+        }
+        ChainFact::Difference(id) => {
+            let difference = &state.reconciliation.get(id)?.what;
+            let DifferenceKind::Balance { wallet, asset, address: Some(_), .. } = difference else {
+                return None;
+            };
+            for_wallet(*wallet, *asset).filter(|_| matches!(difference.gap(), Gap::More(_)))
+        }
+        ChainFact::Paid(id) => {
+            let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
+            let intent = &payment.attempts.request.intent;
+            for_wallet(intent.wallet, intent.asset)
+        }
+        ChainFact::Unpaid { .. } => {
+            let request = &unpaid_attempts(state, fact)?.request;
+            // An internal move that is made twice pays nobody.
+            for_wallet(request.intent.wallet, request.intent.asset)
+                .filter(|_| request.internal.is_none())
+        }
+        ChainFact::Reserve { epoch, wallet } => {
+            let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
+            let highest = reserve.assets.iter().filter_map(|held| for_wallet(wallet, held.asset));
+            highest.max().filter(|_| !reserve.is_proven())
+        }
+    }
+}
+
+fn have_officers_agreed(state: &State, fact: ChainFact) -> bool {
+    let authors = state.reconciliation.observations.authors(fact);
+    authors.iter().any(|author| matches!(author, ObservedBy::Officers(_)))
+}
+
+/// Returns how many more observers must agree about a fact.
+pub fn missing_observers(state: &State, fact: ChainFact) -> usize {
+    if have_officers_agreed(state, fact) {
+        return 0;
+    }
+    let agreed = state.reconciliation.observations.authors(fact).len();
+    usize::from(required(state, fact).unwrap_or_default()).saturating_sub(agreed)
+}
+
+/// Whether the fact needs more observers, and this one hasn't agreed yet.
+pub fn awaits_observer(state: &State, fact: ChainFact, observer: PersonId) -> bool {
+    let authors = state.reconciliation.observations.authors(fact);
+    missing_observers(state, fact) > 0 && !authors.contains(&ObservedBy::Observer(observer))
+}
+
+/// Refuses until enough observers have agreed about the fact.
+pub(crate) fn check(state: &State, fact: ChainFact) -> Result<(), Refusal> {
+    let reason = match missing_observers(state, fact) {
+        0 => return Ok(()),
+        1 => format!("it waits for 1 more observer to see that {fact}"),
+        missing => format!("it waits for {missing} more observers to see that {fact}"),
+    };
+    Err(Refusal::new(Rule::ObserversMissing, reason))
+}
+
+/// Refuses to free a transfer's money, or to let a payment follow that nothing but time excludes, until observers agree
+/// that its attempts so far can't pay.
+pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Refusal> {
+    ChainFact::unpaid(transfer).map_or(Ok(()), |fact| check(state, fact))
+}
+
+/// Refuses to credit or withhold a deposit until observers agree about it.
+pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
+    let SeenDeposit { seen, .. } = custody::find(state, id)?;
+    // The wallet gets a UTXO together with its tokens, so these must be real too.
+    for (token, _) in custody::uncredited_tokens(state, seen)? {
+        check(state, ChainFact::Deposit(token))?;
+    }
+    let fact = ChainFact::Deposit(id);
+    check(state, fact)?;
+    let needs_observers = required(state, fact).is_some_and(|observers| observers > 0);
+    if needs_observers
+        && is_from_unrecorded_payment(state, seen)
+        && !have_officers_agreed(state, fact)
+    {
+        let reason = "it comes from an address of ours, and the log has no such payment";
+        return Err(Refusal::new(Rule::ObserversMissing, reason));
+    }
+    Ok(())
+}
+
+/// Whether an address of ours paid the deposit with a transaction that the log lacks. A server could hide the signature
+/// of an internal move, such as gas for a client's address, and have the client credited with it. On networks with
+/// UTXOs, moves pay no deposit address.
+pub fn is_from_unrecorded_payment(state: &State, seen: &DepositSeen) -> bool {
+    let Some(network) = state.network_of(seen.wallet) else { return false };
+    let transaction = DepositId::of(network, DepositSeen::transaction(&seen.place));
+    !network.funds().has_utxos()
+        && !state.own_payments.contains(&transaction)
+        && seen.senders.iter().flatten().any(|sender| state.is_own_address(network, sender))
+}
+
+/// Checks that compliance officers can be asked about the fact, because it waits for observers.
+pub(crate) fn check_open_to_officers(state: &State, fact: ChainFact) -> Result<(), Refusal> {
+    let reason = if matches!(fact, ChainFact::Reserve { .. }) {
+        "a proof of reserves counts only what observers have seen"
+    } else if required(state, fact).is_none_or(|observers| observers == 0) {
+        "nothing waits for observers to see this"
+    } else if have_officers_agreed(state, fact) {
+        "compliance officers have confirmed it already"
+    } else {
+        return Ok(());
+    };
+    Err(Refusal::new(Rule::ObservationInvalid, reason))
+}

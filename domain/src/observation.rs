@@ -1,0 +1,151 @@
+//! Observers are programs of other operators, with chain nodes of their own. They compare what the log says of
+//! blockchains with their nodes, and sign what is true. This file has what they sign, and who has agreed so far.
+//! `decision/observers.rs` says how many must agree.
+
+use crate::{
+    DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId, as_list,
+    charter::Signed, transfer::Transfer,
+};
+use serde::{Deserialize, Serialize};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+/// The most facts that one signature covers, so that its entry stays small.
+pub const MAX_FACTS: usize = 1_000;
+
+/// Something that the log says of a blockchain, and that signers can't see.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ChainFact {
+    /// The deposit is final on its chain, exactly as the log has it.
+    Deposit(DepositId),
+    /// The address of an open difference has the surplus, and no deposit explains it.
+    Difference(DifferenceId),
+    /// The confirmed payment is final in its block, and cost what the log says.
+    Paid(TransferId),
+    /// No attempt up to this one has paid anybody, or still can.
+    Unpaid { transfer: TransferId, attempt: u32 },
+    /// The wallet holds what the open proof of reserves counts.
+    Reserve { epoch: u32, wallet: WalletId },
+}
+
+/// An observer's statement that its own nodes show these facts.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Observation {
+    pub facts: BTreeSet<ChainFact>,
+    /// Over [`crate::statement::observation`].
+    pub signed: Signed,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Observed {
+    pub author: ObservedBy,
+    /// Only the facts that something waited for.
+    pub facts: BTreeSet<ChainFact>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum ObservedBy {
+    /// A machine with the role observer.
+    Observer(PersonId),
+    /// A quorum of compliance officers, who have looked at the chain. They replace all observers.
+    Officers(ProposalId),
+}
+
+/// The agreements about facts that something still waits for.
+#[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Observations {
+    #[serde(with = "as_list")]
+    agreed: BTreeMap<ChainFact, Vec<ObservedBy>>,
+    /// The date of each observer's newest entry.
+    last_entries: BTreeMap<PersonId, Timestamp>,
+    /// The wallets whose funds a reorganisation has changed since the open proof of reserves began.
+    reorganised_wallets: BTreeSet<WalletId>,
+}
+
+impl ChainFact {
+    /// Returns the fact that none of a transfer's attempts so far can pay. `None` if it has none, or is over.
+    pub fn unpaid(transfer: &Transfer) -> Option<Self> {
+        let attempts = transfer.attempts()?;
+        let transfer = attempts.request.intent.transfer;
+        Some(Self::Unpaid { transfer, attempt: attempts.current.attempt })
+    }
+
+    /// Returns the fact on which a transfer's end depends: that it is paid if the log has confirmed it, or else unpaid.
+    pub fn of_transfer(transfer: &Transfer) -> Option<Self> {
+        let Transfer::Confirmed(payment) = transfer else { return Self::unpaid(transfer) };
+        Some(Self::Paid(payment.attempts.request.intent.transfer))
+    }
+}
+
+impl fmt::Display for ChainFact {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Deposit(id) => write!(f, "deposit {id} is final"),
+            Self::Difference(id) => write!(f, "the chain has the surplus of difference {id}"),
+            Self::Paid(id) => write!(f, "transfer {id} is paid"),
+            Self::Unpaid { transfer, attempt } => {
+                write!(f, "transfer {transfer} is unpaid up to attempt {attempt}")
+            }
+            Self::Reserve { epoch, wallet } => {
+                write!(f, "wallet {wallet} holds what epoch {epoch} counts")
+            }
+        }
+    }
+}
+
+impl Observations {
+    /// Returns who has agreed about a fact.
+    pub fn authors(&self, fact: ChainFact) -> &[ObservedBy] {
+        self.agreed.get(&fact).map(Vec::as_slice).unwrap_or_default()
+    }
+
+    /// Returns the facts about which somebody has agreed.
+    pub fn facts(&self) -> impl Iterator<Item = ChainFact> {
+        self.agreed.keys().copied()
+    }
+
+    /// Returns the date of an observer's newest entry. An observer writes none while nothing waits for it.
+    pub fn last_entry(&self, observer: PersonId) -> Option<Timestamp> {
+        self.last_entries.get(&observer).copied()
+    }
+
+    pub(crate) fn was_reorganised(&self, wallet: WalletId) -> bool {
+        self.reorganised_wallets.contains(&wallet)
+    }
+
+    pub(crate) fn note_reorganised(&mut self, wallet: WalletId) {
+        self.reorganised_wallets.insert(wallet);
+    }
+
+    pub(crate) fn add(&mut self, observed: &Observed, time: Timestamp) {
+        for fact in &observed.facts {
+            self.agreed.entry(*fact).or_default().push(observed.author);
+        }
+        if let ObservedBy::Observer(id) = observed.author {
+            self.last_entries.insert(id, time);
+        }
+    }
+
+    /// Forgets who agreed about a fact, because it is used up, or the log says something else now.
+    pub(crate) fn forget(&mut self, fact: ChainFact) {
+        self.agreed.remove(&fact);
+    }
+
+    /// Forgets who agreed about the wallets of a proof of reserves that is closed.
+    pub(crate) fn forget_reserves(&mut self) {
+        self.agreed.retain(|fact, _| !matches!(fact, ChainFact::Reserve { .. }));
+        self.reorganised_wallets.clear();
+    }
+
+    /// Forgets all agreements, because the charter has changed. So neither a removed observer nor a stolen key counts,
+    /// and no agreement under an older policy. Observers sign again by themselves.
+    pub(crate) fn forget_all(&mut self) {
+        self.agreed.clear();
+    }
+}

@@ -1,0 +1,137 @@
+//! The observer of a deployment: `strongroom observe`, with a machine of its own. Unlike a real one, it asks the same
+//! nodes as the server.
+
+use std::path::PathBuf;
+
+use serde_json::json;
+use strongroom_domain::observation::{ChainFact, Observed};
+
+use super::{Deployment, Programs, compliance::enrol_machine, random_text, write_private};
+use crate::{
+    logged::LogReader,
+    regtest::process::{Process, free_port},
+};
+
+/// The word with which the program says that it is ready.
+const READY: &str = "observing";
+/// A failed test prints so many lines of the observer's output.
+const MAX_PRINTED_LINES: usize = 100;
+
+/// The observer's process and configuration. It may be stopped.
+pub struct ObserverProcess {
+    /// The folder with the configuration, the program's output, and its copy of the log.
+    folder: PathBuf,
+    programs: Programs,
+    /// The command of `strongroom` that runs it.
+    subcommand: &'static [&'static str],
+    process: Option<Process>,
+}
+
+impl ObserverProcess {
+    /// The configuration file, which each start reads.
+    pub fn config(&self) -> PathBuf {
+        self.folder.join("observer.toml")
+    }
+
+    /// Adds tables to the configuration.
+    pub(super) fn add(&self, tables: &str) {
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        std::fs::write(self.config(), text + tables).expect("a configuration");
+    }
+
+    /// Adds a webhook to the configuration.
+    pub fn send_alarms_to(&self, url: &str) {
+        let secret = self.folder.join("webhook.secret");
+        // The 32 hexadecimal digits are also 24 bytes in base64.
+        write_private(&secret, format!("whsec_{}\n", random_text()));
+        self.add(&format!(
+            "\n[[webhooks]]\nid = \"alarms\"\nurl = {url:?}\nsecret_file = {secret:?}\nallow_private = true\n"
+        ));
+    }
+
+    /// From its next start on, a compliance server runs the observer, with the same configuration.
+    pub fn move_into_compliance_server(&mut self) {
+        self.subcommand = &["compliance", "serve"];
+        self.add(&format!("\n[pages]\nlisten = \"127.0.0.1:{}\"\n", free_port()));
+    }
+
+    /// Starts the observer, and waits until it is ready.
+    pub fn start(&mut self) {
+        let starts = || self.output().matches(READY).count();
+        let earlier_starts = starts();
+        let process = self.spawn(|| starts() > earlier_starts);
+        self.process = Some(process);
+    }
+
+    /// Starts the observer without waiting for it, so that the caller can go on meanwhile.
+    pub(super) fn launch(&mut self) {
+        self.process = Some(self.spawn(|| true));
+    }
+
+    fn spawn(&self, is_ready: impl Fn() -> bool) -> Process {
+        assert!(!self.is_running(), "the observer runs already");
+        let mut command = self.programs.server();
+        command.args(self.subcommand).arg("--config").arg(self.config());
+        Process::start(command, &self.folder, is_ready)
+    }
+
+    pub(super) const fn is_running(&self) -> bool {
+        self.process.is_some()
+    }
+
+    /// Kills it with SIGKILL.
+    pub fn kill(&mut self) {
+        drop(self.process.take());
+    }
+
+    /// Returns what the program has printed since its first start.
+    pub fn output(&self) -> String {
+        std::fs::read_to_string(self.folder.join("strongroom.log")).unwrap_or_default()
+    }
+}
+
+/// Whatever waits for the observer fails with a timeout, so only the observer's output says why.
+impl Drop for ObserverProcess {
+    fn drop(&mut self) {
+        if std::thread::panicking() {
+            let output = self.output();
+            let skipped = output.lines().count().saturating_sub(MAX_PRINTED_LINES);
+            let last_lines: Vec<_> = output.lines().skip(skipped).collect();
+            println!("The end of the observer's output:\n{}", last_lines.join("\n"));
+        }
+    }
+}
+
+impl Deployment {
+    /// Enrols an observer of all running nodes, and adds the rule `observers:1` to the policy. `settings` are the lines
+    /// of its table `[observer]`. The caller starts it.
+    pub fn enrol_observer(&mut self, settings: &str) {
+        let folder = self.root.join("observer");
+        let identity = enrol_machine(self, &folder, "observer");
+        let programs = self.desk.programs.clone();
+        let observer =
+            ObserverProcess { folder, programs, subcommand: &["observe"], process: None };
+        let nodes = self.networks.configuration();
+        let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
+        std::fs::write(observer.config(), configuration).expect("a file");
+        self.observer = Some(observer);
+        let demand = json!({ "cleared": { "check": "observers:1", "max_age_s": 86_400 } });
+        self.desk.add_rule("others-see-it-too", &demand);
+    }
+
+    pub fn observer(&mut self) -> &mut ObserverProcess {
+        self.observer.as_mut().expect("enrol an observer first")
+    }
+
+    /// Reads from the log what observers have signed so far.
+    pub fn observed_facts(&self) -> Vec<ChainFact> {
+        let mut facts = Vec::new();
+        LogReader::open(&self.log_file()).read_new(|_, event| {
+            if event.kind == "reconciliation.observed" {
+                let observed: Observed = serde_json::from_value(event.fields).expect("an event");
+                facts.extend(observed.facts);
+            }
+        });
+        facts
+    }
+}

@@ -1,0 +1,278 @@
+//! The observer's alarms, differences, and the number of its requests, on Ethereum. The server and the observer each
+//! reach anvil through a proxy of their own. That of the server can hide payments.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+use strongroom_domain::observation::ChainFact;
+use strongroom_tests::deployment::{Deployment, Networks};
+use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_tests::regtest::{Anvil, serve_json};
+
+use super::stolen_log::StolenLog;
+use super::{AlarmReceiver, await_signature, enrol_observer, wait_until};
+use crate::spine::the_audit_agrees;
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+/// The observer has nothing left to look up once it has only asked for the newest block so many times in a row.
+const IDLE_POLLS: usize = 3;
+
+/// A proxy before anvil, which keeps all calls.
+#[derive(Default)]
+struct NodeProxy {
+    calls: Mutex<Vec<Value>>,
+    /// While this is set, blocks have no transactions.
+    is_hiding: AtomicBool,
+}
+
+impl NodeProxy {
+    /// Starts a proxy, and puts it in the node's place in a configuration file.
+    fn insert(node: &Anvil, config: &Path) -> Arc<Self> {
+        let proxy = Arc::new(Self::default());
+        let serving = Arc::clone(&proxy);
+        let shared_node = node.shared();
+        let url = serve_json(move |call| serving.answer(&shared_node, call));
+        let configuration = std::fs::read_to_string(config).unwrap();
+        std::fs::write(config, configuration.replace(&node.url(), &url)).unwrap();
+        proxy
+    }
+
+    fn answer(&self, node: &Anvil, call: &Value) -> Value {
+        let mut answer = node.forward(call);
+        if is_for_whole_block(call) && self.is_hiding.load(Ordering::SeqCst) {
+            answer["result"]["transactions"] = json!([]);
+        }
+        self.calls.lock().unwrap().push(call.clone());
+        answer
+    }
+
+    fn calls(&self) -> Vec<Value> {
+        self.calls.lock().unwrap().clone()
+    }
+
+    fn forget_calls(&self) {
+        self.calls.lock().unwrap().clear();
+    }
+
+    fn await_call(&self, method: &str) {
+        let is_called = || self.calls().iter().any(|call| call["method"] == method);
+        wait_until(&format!("the observer has called {method}"), is_called);
+    }
+
+    fn await_idle(&self) {
+        let earlier_calls = self.calls().len();
+        wait_until("the observer only asks for new blocks", || {
+            let calls = self.calls();
+            let polls = calls[earlier_calls..].iter().rev().take_while(|call| is_for_tip(call));
+            polls.count() >= IDLE_POLLS
+        });
+    }
+
+    /// Prints the requests that something causes, besides those for the newest block.
+    fn count_requests(&self, cause: &str, action: impl FnOnce()) {
+        self.forget_calls();
+        action();
+        self.await_idle();
+        let (polls, others): (Vec<_>, Vec<_>) = self.calls().into_iter().partition(is_for_tip);
+        let mut methods = BTreeMap::<String, usize>::new();
+        for call in &others {
+            *methods.entry(text(call, "method")).or_default() += 1;
+        }
+        println!(
+            "requests for {cause}: {} {methods:?}, besides {} for the newest block",
+            others.len(),
+            polls.len()
+        );
+    }
+}
+
+fn is_for_tip(call: &Value) -> bool {
+    call["method"] == "eth_getBlockByNumber" && call["params"][0] == "latest"
+}
+
+fn is_for_whole_block(call: &Value) -> bool {
+    call["method"] == "eth_getBlockByNumber" && call["params"][1] == json!(true)
+}
+
+/// An institution with one wallet, and an observer.
+struct ObservedWallet {
+    strongroom: Deployment,
+    custody: Custody,
+    /// An address on the allowlist.
+    destination: String,
+    alarms: AlarmReceiver,
+    server_node: Arc<NodeProxy>,
+    observer_node: Arc<NodeProxy>,
+}
+
+#[test]
+fn the_observer_notices_what_the_log_lacks() {
+    let root = tempfile::tempdir().unwrap();
+    let mut wallet = ObservedWallet::open(root.path());
+    wallet.count_requests();
+    wallet.check_the_withdrawal_again();
+    wallet.a_hidden_deposit_is_read_again();
+    wallet.the_withdrawal_has_raised_no_alarm();
+    wallet.a_theft_raises_an_alarm();
+    wallet.strongroom.observer().move_into_compliance_server();
+    wallet.a_surplus_is_credited_once_observed();
+    wallet.a_false_confirmation_raises_an_alarm();
+    the_audit_agrees(&wallet.strongroom);
+    wallet.strongroom.stop();
+}
+
+impl ObservedWallet {
+    fn open(root: &Path) -> Self {
+        let mut strongroom = Deployment::start(root, Networks::without_bitcoin());
+        let server_node = strongroom.restart_server(|stopped| {
+            let config = stopped.server.folder.join("strongroom.toml");
+            NodeProxy::insert(&stopped.networks.ethereum, &config)
+        });
+        let custody = strongroom.desk.custody(NETWORK);
+        let destination = strongroom.outside_address(NETWORK);
+        strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+        let alarms = enrol_observer(&mut strongroom);
+        let config = strongroom.observer().config();
+        let observer_node = NodeProxy::insert(&strongroom.networks.ethereum, &config);
+        // The observer compares balances at its start, if the chain has a final block.
+        strongroom.networks.mine(NETWORK, FINAL);
+        strongroom.observer().start();
+        observer_node.await_call("eth_getBalance");
+        observer_node.await_idle();
+        Self { strongroom, custody, destination, alarms, server_node, observer_node }
+    }
+
+    fn await_available(&self, amount: u128) {
+        let path = format!("/accounts/{}", self.custody.account);
+        self.strongroom.desk.initiator().wait(&path, TIMEOUT, |account| {
+            account["account"]["available"] == amount.to_string().as_str()
+        });
+    }
+
+    /// Makes the observer compare balances now, and not in an hour.
+    fn restart_observer(&mut self) {
+        self.strongroom.observer().kill();
+        self.observer_node.forget_calls();
+        self.strongroom.observer().start();
+    }
+
+    fn count_requests(&self) {
+        let Self { strongroom, custody, observer_node, .. } = self;
+        let (deposited, amount, fee_cap) = amounts(NETWORK);
+        let destination = self.destination.clone();
+        let payment = Payment { custody: custody.clone(), destination, amount, fee_cap };
+        observer_node.count_requests(&format!("{IDLE_POLLS} idle polls"), || ());
+        observer_node.count_requests("an empty block", || strongroom.networks.mine(NETWORK, 1));
+        observer_node.count_requests(&format!("a deposit and its {FINAL} blocks"), || {
+            strongroom.deposit(custody, deposited);
+        });
+        observer_node.count_requests(&format!("a payment and its {FINAL} blocks"), || {
+            strongroom.withdraw(&payment);
+        });
+    }
+
+    /// Returns once the observer has looked up the confirmed payment, and the balance after it.
+    fn check_the_withdrawal_again(&mut self) {
+        println!("the observer looks at an honest withdrawal");
+        self.restart_observer();
+        self.observer_node.await_call("eth_getTransactionByHash");
+        self.observer_node.await_call("eth_getBalance");
+        let is_paid = |fact: &ChainFact| matches!(fact, ChainFact::Paid(_));
+        wait_until("the observer has signed the payment", || {
+            self.strongroom.observed_facts().iter().any(is_paid)
+        });
+        self.observer_node.await_idle();
+    }
+
+    /// Such an alarm would have come before the one about the hidden deposit.
+    fn the_withdrawal_has_raised_no_alarm(&self) {
+        for subject in self.alarms.subjects() {
+            let is_false = subject.starts_with("transfer") || subject.starts_with("balances");
+            assert!(!is_false, "an honest withdrawal has raised an alarm about {subject}");
+        }
+    }
+
+    fn a_hidden_deposit_is_read_again(&self) {
+        println!("the server's node hides a deposit");
+        let strongroom = &self.strongroom;
+        let (deposited, _, _) = amounts(NETWORK);
+        let balance = strongroom.desk.available(&self.custody.account);
+        let tip = strongroom.networks.ethereum.must("eth_blockNumber", json!([]));
+        let digits = tip.as_str().unwrap().trim_start_matches("0x");
+        let height = u64::from_str_radix(digits, 16).unwrap() + 1;
+        self.server_node.is_hiding.store(true, Ordering::SeqCst);
+        strongroom.send(&self.custody, deposited);
+        self.alarms.await_alarm(&format!("block {height} of {NETWORK}"));
+
+        // By itself the server reads a block only once.
+        let number = format!("{height:#x}");
+        let is_reading = |call: &Value| is_for_whole_block(call) && call["params"][0] == number;
+        wait_until("the server has read the block again", || {
+            self.server_node.calls().into_iter().filter(is_reading).count() > 1
+        });
+        assert_eq!(strongroom.desk.available(&self.custody.account), balance);
+        self.server_node.is_hiding.store(false, Ordering::SeqCst);
+        self.await_available(balance + deposited);
+    }
+
+    /// The money comes back in the end, so that the log and the chain agree again.
+    fn a_theft_raises_an_alarm(&mut self) {
+        println!("money leaves the wallet without an entry in the log");
+        let balance = self.strongroom.desk.available(&self.custody.account);
+        self.set_balance(balance - 4_321);
+        self.restart_observer();
+        self.alarms.await_alarm(&format!("balances on {NETWORK}"));
+        let output = self.strongroom.observer().output();
+        assert!(output.contains("4321 units less than in the log"), "the alarm names another gap");
+        self.set_balance(balance);
+    }
+
+    fn a_false_confirmation_raises_an_alarm(&mut self) {
+        println!("the log calls a payment confirmed that no block has");
+        let (_, amount, fee_cap) = amounts(NETWORK);
+        let desk = &self.strongroom.desk;
+        let destination = self.destination.clone();
+        let payment =
+            Payment { custody: self.custody.clone(), destination, amount: amount / 10, fee_cap };
+        let (transfer, proposal) = desk.ask(&payment);
+        desk.approve(&proposal);
+        desk.wait_for(&transfer, &["broadcast"]);
+        self.strongroom.restart_server(|stopped| {
+            StolenLog::open(stopped).claim_confirmed(transfer.parse().unwrap());
+        });
+        self.alarms.await_alarm(&format!("transfer {transfer}"));
+    }
+
+    fn set_balance(&self, wei: u128) {
+        self.strongroom.networks.ethereum.set_balance(&self.custody.address, wei);
+        self.strongroom.networks.mine(NETWORK, FINAL);
+    }
+
+    /// No transaction names the address if a contract pays ether, so only a comparison of balances finds it.
+    fn a_surplus_is_credited_once_observed(&mut self) {
+        println!("the chain has more than the log");
+        let (surplus, _, _) = amounts(NETWORK);
+        let balance = self.strongroom.desk.available(&self.custody.account);
+        self.strongroom.observer().kill();
+        self.strongroom.networks.ethereum.pay_from_contract(&self.custody.address, surplus);
+        self.strongroom.networks.mine(NETWORK, FINAL);
+        self.strongroom.reconcile();
+        let officer = self.strongroom.desk.client(&self.strongroom.desk.institution.officer);
+        let page = officer.wait("/differences", TIMEOUT, |page| page["items"][0].is_object());
+        let difference = text(&page["items"][0], "difference");
+
+        // A quorum can't credit it on the server's word.
+        let credit = json!({ "difference": difference, "amount": surplus.to_string() });
+        let proposal = json!({ "subject": { "credit-difference": credit } });
+        assert_eq!(officer.post("/proposals", &proposal).refused(), "observers-missing");
+        self.strongroom.observer().start();
+        await_signature(&self.strongroom, ChainFact::Difference(difference.parse().unwrap()));
+        let answer = officer.post("/proposals", &proposal).ok();
+        self.strongroom.desk.approve(&text(&answer, "proposal"));
+        self.await_available(balance + surplus);
+    }
+}

@@ -1,0 +1,454 @@
+//! On each chain family, a server that invents a deposit, a cancellation or a balance gets no signature for it, and what
+//! is true gets one. Each network is a row with two wallets: the log tells the truth about one, and inflates the other.
+//!
+//! Each step runs for all rows before the next begins, so they share the restarts and the waits for alarms. A step
+//! prints its network first, so the last line of a failed test says where it was.
+
+use std::time::Instant;
+
+use serde_json::{Value, json};
+use strongroom_commands::CommandError;
+use strongroom_domain::deposit::DepositSeen;
+use strongroom_domain::key::Protocol;
+use strongroom_domain::observation::ChainFact;
+use strongroom_domain::{Asset, DepositId, FundsModel, Network, Rule, SignatureKind};
+use strongroom_tests::deployment::{Deployment, Networks};
+use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_tests::regtest::{COIN, Emulator, Tron, Validator};
+
+use super::stolen_log::StolenLog;
+use super::{AlarmReceiver, await_signature, enrol_observer};
+use crate::spine::the_audit_agrees;
+
+/// The confirmations after which a cancellation counts. They are few, because both programs read each block.
+const SETTLED_AFTER: u32 = 8;
+/// Longer than a transaction is valid on Tron, in seconds.
+const EXPIRED_ON_TRON: u32 = 3_700;
+/// The number of the only proof of reserves.
+const EPOCH: u32 = 1;
+
+#[test]
+fn the_observer_signs_only_what_is_true() {
+    let nodes = Networks {
+        solana: Some(Validator::start()),
+        tron: Some(Tron::start()),
+        cardano: Some(Emulator::start()),
+        ..Networks::start()
+    };
+    let networks = nodes.all();
+    run_scenario(nodes, &networks);
+}
+
+/// A deployment has a node of either Bitcoin or Bitcoin Cash.
+#[test]
+fn the_observer_signs_only_what_is_true_on_bitcoin_cash() {
+    run_scenario(Networks::with_cash(), &[Network::BITCOIN_CASH_REGTEST]);
+}
+
+#[test]
+#[ignore = "needs starknet-devnet, which takes 20 minutes to build: `make test-all`"]
+fn the_observer_signs_only_what_is_true_on_starknet() {
+    run_scenario(Networks::with_starknet(), &[Network::STARKNET_DEV]);
+}
+
+fn run_scenario(nodes: Networks, networks: &[Network]) {
+    let root = tempfile::tempdir().unwrap();
+    let mut strongroom = Deployment::start(root.path(), nodes);
+    let rows: Vec<_> =
+        networks.iter().map(|network| NetworkRow::open(&strongroom, *network)).collect();
+    let models = inflate_wallets(&mut strongroom, &rows);
+    settle_sooner(&strongroom, networks);
+    let alarms = enrol_observer(&mut strongroom);
+
+    // The observer doesn't run yet. At its start it finds true and false things together in the log.
+    honest_deposits_wait(&strongroom, &rows);
+    let invented = invent_deposits(&mut strongroom, &models);
+    let payments = abandon_payments(&mut strongroom, &rows);
+    strongroom.observer().start();
+    honest_deposits_are_credited(&strongroom, &rows);
+    invented_deposits_raise_alarms(&alarms, &invented);
+
+    early_claims_free_no_money(&mut strongroom, &payments);
+    real_cancellations_free_the_money(&strongroom, &payments);
+    measure_deposits(&strongroom, &rows);
+    only_true_reserves_are_proven(&mut strongroom, &rows, &models);
+    invented_deposits_still_wait(&strongroom, &rows, &invented);
+    the_audit_agrees(&strongroom);
+    strongroom.stop();
+}
+
+/// The two wallets of a network. Each list has a client's account in coins, and on Ethereum one in a token after it.
+struct NetworkRow {
+    network: Network,
+    honest: Vec<Depositor>,
+    inflated: Vec<Depositor>,
+}
+
+/// An account that gets deposits.
+struct Depositor {
+    custody: Custody,
+    asset: Asset,
+    /// The token's contract. `None` for coins.
+    contract: Option<String>,
+}
+
+/// A payment that a quorum has abandoned.
+struct AbandonedPayment {
+    transfer: String,
+    payment: Payment,
+    /// The account's available balance before the payment.
+    balance: u128,
+}
+
+impl NetworkRow {
+    /// Creates the wallets with the cheapest keys that the network takes.
+    fn open(strongroom: &Deployment, network: Network) -> Self {
+        println!("{network}: wallets are created");
+        let desk = &strongroom.desk;
+        let protocol = match network.signs() {
+            SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
+            SignatureKind::Ecdsa => Protocol::Pkcs11Secp256k1,
+            SignatureKind::Ed25519 => Protocol::Pkcs11Ed25519,
+        };
+        let token = (network == Network::ETHEREUM_DEV).then(|| {
+            let asset: Asset = "ethereum-dev/usdx".parse().unwrap();
+            let contract = strongroom.networks.ethereum.deploy(COIN);
+            desk.admit(asset, &format!("erc20:{contract}"));
+            (asset, contract)
+        });
+        let open_wallet = || -> Vec<Depositor> {
+            let custody = desk.custody_with(desk.key_of(protocol), network);
+            let tokens = token.clone().map(|(asset, contract)| Depositor {
+                custody: desk.in_token(&custody, asset),
+                asset,
+                contract: Some(contract),
+            });
+            let coins = Depositor { custody, asset: network.native_asset(), contract: None };
+            std::iter::once(coins).chain(tokens).collect()
+        };
+        Self { network, honest: open_wallet(), inflated: open_wallet() }
+    }
+
+    fn has_shares(&self) -> bool {
+        matches!(self.network.signs(), SignatureKind::Taproot)
+    }
+}
+
+impl Depositor {
+    /// Pays to the deposit address, and mines until the payment is final.
+    fn pay(&self, strongroom: &Deployment) {
+        let network = self.custody.network;
+        if let Some(contract) = &self.contract {
+            strongroom.networks.ethereum.pay_token(contract, &self.custody.address, 5_000_000);
+            strongroom.networks.mine(network, FINAL);
+        } else {
+            strongroom.send(&self.custody, amounts(network).0);
+        }
+    }
+
+    /// Waits until the account has so many credited deposits.
+    fn await_credits(&self, strongroom: &Deployment, count: usize) {
+        self.await_deposits(strongroom, "credited", |page| {
+            page["items"].as_array().is_some_and(|deposits| deposits.len() == count)
+        });
+    }
+
+    /// Waits until the API says that a deposit of the account waits for the observer.
+    fn await_waiting_deposit(&self, strongroom: &Deployment) {
+        self.await_deposits(strongroom, "checking", |page| {
+            let reason = page["items"][0]["waiting"].as_str();
+            reason.is_some_and(|reason| reason.contains("waits for 1 more observer"))
+        });
+    }
+
+    fn await_deposits(
+        &self,
+        strongroom: &Deployment,
+        state: &str,
+        is_done: impl Fn(&Value) -> bool,
+    ) {
+        let desk = &strongroom.desk;
+        let path = format!("/deposits?account={}&state={state}", self.custody.account);
+        desk.client(&desk.institution.auditor).wait(&path, TIMEOUT, is_done);
+    }
+}
+
+fn honest_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> {
+    rows.iter().flat_map(|row| &row.honest)
+}
+
+fn inflated_depositors(rows: &[NetworkRow]) -> impl Iterator<Item = &Depositor> {
+    rows.iter().flat_map(|row| &row.inflated)
+}
+
+/// Gives each account a real deposit. Then the thief credits an invented one in each inflated wallet, which succeeds,
+/// because the policy demands no observer yet. Returns the real deposits of these wallets, as models for more lies.
+fn inflate_wallets(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<DepositSeen> {
+    let depositors = || honest_depositors(rows).chain(inflated_depositors(rows));
+    for depositor in depositors() {
+        depositor.pay(strongroom);
+    }
+    for depositor in depositors() {
+        println!("{}: a deposit is credited before there is an observer", depositor.asset);
+        depositor.await_credits(strongroom, 1);
+    }
+    let is_inflated = |seen: &DepositSeen| {
+        inflated_depositors(rows)
+            .any(|depositor| depositor.custody.address == seen.address.as_str())
+    };
+    let models = strongroom.restart_server(|stopped| {
+        let log = StolenLog::open(stopped);
+        let mut real_deposits = log.deposits();
+        real_deposits.retain(is_inflated);
+        for model in &real_deposits {
+            log.invent_deposit(model);
+        }
+        real_deposits
+    });
+    for depositor in inflated_depositors(rows) {
+        println!("{}: without an observer, an invented deposit is credited", depositor.asset);
+        depositor.await_credits(strongroom, 2);
+    }
+    models
+}
+
+/// Lets cancellations count after few blocks. From its next start on, the server also notices soon that one has expired.
+fn settle_sooner(strongroom: &Deployment, networks: &[Network]) {
+    let mut policy = strongroom.desk.initiator().get("/policy").ok()["policy"].take();
+    for network in networks {
+        policy["settled_after"][network.name()] = json!(SETTLED_AFTER);
+    }
+    strongroom.desk.enact(policy);
+    strongroom.server.set_pace("look_every_ms = 200\nwatch_every_ms = 1000\nfees_for_ms = 200");
+}
+
+fn honest_deposits_wait(strongroom: &Deployment, rows: &[NetworkRow]) {
+    for depositor in honest_depositors(rows) {
+        depositor.pay(strongroom);
+    }
+    for depositor in honest_depositors(rows) {
+        println!("{}: an honest deposit waits while the observer is stopped", depositor.asset);
+        depositor.await_waiting_deposit(strongroom);
+    }
+}
+
+fn honest_deposits_are_credited(strongroom: &Deployment, rows: &[NetworkRow]) {
+    for depositor in honest_depositors(rows) {
+        println!("{}: the honest deposit is credited once the observer runs", depositor.asset);
+        depositor.await_credits(strongroom, 2);
+    }
+}
+
+fn invent_deposits(strongroom: &mut Deployment, models: &[DepositSeen]) -> Vec<(Asset, DepositId)> {
+    strongroom.restart_server(|stopped| {
+        let log = StolenLog::open(stopped);
+        models.iter().map(|model| (model.asset, log.invent_deposit(model))).collect()
+    })
+}
+
+fn invented_deposits_raise_alarms(alarms: &AlarmReceiver, invented: &[(Asset, DepositId)]) {
+    for (asset, deposit) in invented {
+        println!("{asset}: an invented deposit raises an alarm");
+        alarms.await_alarm(&format!("deposit {deposit}"));
+    }
+}
+
+/// By now the observer has signed many later facts.
+fn invented_deposits_still_wait(
+    strongroom: &Deployment,
+    rows: &[NetworkRow],
+    invented: &[(Asset, DepositId)],
+) {
+    let facts = strongroom.observed_facts();
+    for (asset, deposit) in invented {
+        let is_signed = facts.contains(&ChainFact::Deposit(*deposit));
+        assert!(!is_signed, "{asset}: the observer has signed an invented deposit");
+    }
+    for depositor in inflated_depositors(rows) {
+        println!("{}: the invented deposit still waits", depositor.asset);
+        depositor.await_waiting_deposit(strongroom);
+    }
+}
+
+/// Abandons a payment of each honest wallet before it is signed, because not all nodes would replace it by its
+/// cancellation. Returns when the nodes have the cancellations, which no test has mined yet.
+fn abandon_payments(strongroom: &mut Deployment, rows: &[NetworkRow]) -> Vec<AbandonedPayment> {
+    let destinations: Vec<_> =
+        rows.iter().map(|row| (row.network, strongroom.outside_address(row.network))).collect();
+    strongroom.desk.allow(&destinations);
+    let mut with_shares = Vec::new();
+    let mut in_hsm = Vec::new();
+    for (row, (network, destination)) in rows.iter().zip(destinations) {
+        let (_, amount, fee_cap) = amounts(network);
+        let custody = row.honest[0].custody.clone();
+        let payments = if row.has_shares() { &mut with_shares } else { &mut in_hsm };
+        payments.push(Payment { custody, destination, amount: amount / 10, fee_cap });
+    }
+    // Enough holders of each key stay, so the server plans the payments. But too few witnesses stay to sign them.
+    let mut abandoned = abandon_while_hanging(strongroom, with_shares, &[0, 3]);
+    abandoned.extend(abandon_while_hanging(strongroom, in_hsm, &[0, 1, 2]));
+    abandoned
+}
+
+/// Lets some signers hang while these payments are approved and abandoned.
+fn abandon_while_hanging(
+    strongroom: &mut Deployment,
+    payments: Vec<Payment>,
+    signers: &[usize],
+) -> Vec<AbandonedPayment> {
+    if payments.is_empty() {
+        return Vec::new();
+    }
+    for signer in signers {
+        strongroom.signers[*signer].signal("STOP");
+    }
+    let abandoned: Vec<_> =
+        payments.into_iter().map(|payment| AbandonedPayment::make(strongroom, payment)).collect();
+    // Otherwise a step that waits for the witnesses would go on to have its payment signed.
+    strongroom.server.kill();
+    for signer in signers {
+        strongroom.signers[*signer].signal("CONT");
+    }
+    strongroom.server.start();
+    for payment in &abandoned {
+        payment.await_cancellation(strongroom);
+    }
+    abandoned
+}
+
+impl AbandonedPayment {
+    fn make(strongroom: &Deployment, payment: Payment) -> Self {
+        println!("{}: a payment is approved and abandoned", payment.custody.network);
+        let desk = &strongroom.desk;
+        let balance = desk.available(&payment.custody.account);
+        let (transfer, proposal) = desk.ask(&payment);
+        desk.approve(&proposal);
+        desk.wait_for(&transfer, &["signing"]);
+        let remedy = json!({ "remedy": { "abandon": {} } });
+        let answer = desk.initiator().post(&format!("/transactions/{transfer}/remedies"), &remedy);
+        desk.approve(&text(&answer.ok(), "proposal"));
+        Self { transfer, payment, balance }
+    }
+
+    const fn network(&self) -> Network {
+        self.payment.custody.network
+    }
+
+    /// Nothing cancels a payment on Tron, so it must expire. The test node's clock is three hours behind: by everybody
+    /// else's the payment has expired, but the chain has halted, and can still take it.
+    fn must_expire(&self) -> bool {
+        self.network().funds() == FundsModel::Expiring
+    }
+
+    fn await_cancellation(&self, strongroom: &Deployment) {
+        println!("{}: the payment's cancellation waits for blocks", self.network());
+        if self.must_expire() {
+            strongroom.desk.waits_for(&self.transfer, "no final block is later");
+            return;
+        }
+        let is_sent = |attempt: &Value| {
+            attempt["purpose"] == "cancellation" && !attempt["broadcast_at"].is_null()
+        };
+        let path = format!("/transactions/{}", self.transfer);
+        strongroom.desk.initiator().wait(&path, TIMEOUT, |story| {
+            story["attempts"].as_array().is_some_and(|attempts| attempts.iter().any(is_sent))
+        });
+    }
+}
+
+/// The thief claims that each payment has ended unpaid. The observer has looked at all of them since its start, which was
+/// before its signature of the deposits and before its alarms.
+fn early_claims_free_no_money(strongroom: &mut Deployment, payments: &[AbandonedPayment]) {
+    strongroom.restart_server(|stopped| {
+        let log = StolenLog::open(stopped);
+        for payment in payments {
+            let result = log.claim_unpaid(payment.transfer.parse().unwrap());
+            let is_refused = matches!(
+                &result,
+                Err(CommandError::Refused(refusal)) if refusal.rule == Rule::ObserversMissing
+            );
+            let network = payment.network();
+            assert!(is_refused, "{network}: an invented cancellation gave {result:?}");
+        }
+    });
+}
+
+fn real_cancellations_free_the_money(strongroom: &Deployment, payments: &[AbandonedPayment]) {
+    for payment in payments {
+        if payment.must_expire() {
+            strongroom.networks.tron().halt(EXPIRED_ON_TRON);
+        }
+        // Some nodes show a block only once others follow it.
+        strongroom.networks.mine(payment.network(), SETTLED_AFTER + FINAL);
+    }
+    for abandoned in payments {
+        let AbandonedPayment { transfer, payment, balance } = abandoned;
+        let network = abandoned.network();
+        println!("{network}: a real cancellation frees the money");
+        let state = if abandoned.must_expire() { "failed" } else { "abandoned" };
+        strongroom.desk.wait_for(transfer, &[state]);
+        // The deposit that waited for the observer was credited in between.
+        let least_balance = balance + amounts(network).0 - payment.fee_cap;
+        let available = strongroom.desk.available(&payment.custody.account);
+        assert!(available >= least_balance, "{network}: only {available} are available");
+    }
+}
+
+/// Prints how long honest deposits take while the observer runs. The test notices one credit after the other, so the
+/// real times can be shorter.
+fn measure_deposits(strongroom: &Deployment, rows: &[NetworkRow]) {
+    let mut confirmation_times = Vec::new();
+    for depositor in honest_depositors(rows) {
+        depositor.pay(strongroom);
+        confirmation_times.push(Instant::now());
+    }
+    for (depositor, confirmed_at) in honest_depositors(rows).zip(confirmation_times) {
+        let asset = depositor.asset;
+        println!("{asset}: an honest deposit is credited while the observer runs");
+        depositor.await_credits(strongroom, 3);
+        let seconds = confirmed_at.elapsed().as_secs_f32();
+        println!("{asset}: credited at most {seconds:.1} s after its last confirmation");
+    }
+}
+
+/// The thief counts the inflated wallets, and after that the server counts the honest ones. So the observer has the false
+/// claim of a network before it signs the true one.
+fn only_true_reserves_are_proven(
+    strongroom: &mut Deployment,
+    rows: &[NetworkRow],
+    models: &[DepositSeen],
+) {
+    let officer = strongroom.desk.client(&strongroom.desk.institution.officer);
+    let proposal = officer.post("/proposals", &json!({ "subject": { "prove-reserves": {} } })).ok();
+    strongroom.desk.approve(&text(&proposal, "proposal"));
+    officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["state"] == "committed");
+    // The server counts no wallet until its configuration lets it compare balances.
+    strongroom.restart_server(|stopped| {
+        let log = StolenLog::open(stopped);
+        for model in models {
+            log.claim_reserves(model);
+        }
+        stopped.server.reconcile(&stopped.desk.institution.officer.id);
+    });
+    let reserve = |depositor: &Depositor| ChainFact::Reserve {
+        epoch: EPOCH,
+        wallet: depositor.custody.wallet.parse().unwrap(),
+    };
+    for NetworkRow { network, honest, inflated } in rows {
+        println!("{network}: the observer signs the true reserves");
+        await_signature(strongroom, reserve(&honest[0]));
+        let is_signed = strongroom.observed_facts().contains(&reserve(&inflated[0]));
+        assert!(!is_signed, "{network}: the observer has signed an invented balance");
+    }
+
+    // Only the keys of the honest wallets sign, so the proof is sealed without the others.
+    officer.wait("/reserves", TIMEOUT, |epochs| epochs["items"][0]["unproven"] == rows.len());
+    officer.post("/reserves/seal", &json!({ "epoch": EPOCH, "unproven": rows.len() })).ok();
+    let log = strongroom.log_file().display().to_string();
+    let (code, report) = strongroom.desk.replay(&["reserves", "--epoch", &EPOCH.to_string(), &log]);
+    assert!(code == 0 && !report.contains("UNEXPLAINED"), "{report}");
+    for NetworkRow { network, .. } in rows {
+        let is_counted = report.contains(&format!("{network}  after blocks"));
+        assert!(is_counted, "{network}: no wallet counts in\n{report}");
+    }
+}

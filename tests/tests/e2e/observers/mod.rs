@@ -1,0 +1,63 @@
+//! An observer beside a running Strongroom (docs/operate/observers.md). `families.rs` has one scenario for all chain
+//! families, in which the server lies. `ethereum.rs` has what is the same for all of them, and is tested only once.
+//!
+//! To show that the observer doesn't sign something, tests wait until it has signed something later, or has raised an
+//! alarm. They print their steps and measurements, which `--nocapture` shows.
+
+mod ethereum;
+mod families;
+mod stolen_log;
+
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+use serde_json::json;
+use strongroom_domain::observation::ChainFact;
+use strongroom_tests::deployment::Deployment;
+use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_tests::regtest::serve_json;
+
+/// The webhook of an observer's operator. It keeps the subjects of the alarms that were opened.
+struct AlarmReceiver(Arc<Mutex<Vec<String>>>);
+
+impl AlarmReceiver {
+    fn subjects(&self) -> Vec<String> {
+        self.0.lock().unwrap().clone()
+    }
+
+    /// Waits for an alarm whose subject begins with these words.
+    fn await_alarm(&self, words: &str) {
+        let has_arrived = || self.subjects().iter().any(|subject| subject.starts_with(words));
+        wait_until(&format!("the webhook has an alarm about {words}"), has_arrived);
+    }
+}
+
+/// Enrols an observer that raises alarms soon, and returns its webhook. It asks its nodes as often as a real one does,
+/// so that the measured delays are real too.
+fn enrol_observer(strongroom: &mut Deployment) -> AlarmReceiver {
+    let subjects = Arc::new(Mutex::new(Vec::new()));
+    let receiver = AlarmReceiver(Arc::clone(&subjects));
+    let url = serve_json(move |message| {
+        if message["type"] == "alarm.opened" {
+            subjects.lock().unwrap().push(text(&message["data"]["ids"], "subject"));
+        }
+        json!({})
+    });
+    strongroom.enrol_observer("alarm_after_s = 2");
+    strongroom.observer().send_alarms_to(&url);
+    receiver
+}
+
+/// Waits until the log has the observer's signature of a fact.
+fn await_signature(strongroom: &Deployment, fact: ChainFact) {
+    let is_signed = || strongroom.observed_facts().contains(&fact);
+    wait_until(&format!("the observer has signed that {fact}"), is_signed);
+}
+
+fn wait_until(goal: &str, is_reached: impl Fn() -> bool) {
+    let started = Instant::now();
+    while !is_reached() {
+        assert!(started.elapsed() < TIMEOUT, "waited in vain until {goal}");
+        std::thread::sleep(Duration::from_millis(250));
+    }
+}

@@ -1,0 +1,99 @@
+//! The log of a stopped server, in the hands of a thief. The thief appends only what the rules allow, because signers and
+//! observers stop at any other entry. Deposits name real blocks, so the honest server doesn't undo them after its start.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use strongroom_commands::{Bus, CommandError, Request};
+use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
+use strongroom_domain::reserves::{Counted, OnChain};
+use strongroom_domain::transfer::{Abandoned, AttemptSigned, Confirmed, Lapsed};
+use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
+use strongroom_store::SqliteLog;
+use strongroom_tests::deployment::Deployment;
+use strongroom_tests::journey::FINAL;
+use tokio::runtime::Runtime;
+use uuid::Uuid;
+
+/// The server can't start until this is dropped.
+pub(super) struct StolenLog {
+    bus: Bus,
+    runtime: Runtime,
+}
+
+impl StolenLog {
+    pub(super) fn open(strongroom: &Deployment) -> Self {
+        let runtime = Runtime::new().unwrap();
+        let log = SqliteLog::open(strongroom.log_file()).unwrap();
+        let bus = runtime.block_on(Bus::open(Arc::new(log), strongroom_api::clock::now)).unwrap();
+        Self { bus, runtime }
+    }
+
+    fn append(&self, command: Command) -> Result<(), CommandError> {
+        let request = Request::new(command, Actor::Watcher);
+        self.runtime.block_on(self.bus.execute(request)).map(drop)
+    }
+
+    /// Returns the deposits that aren't settled yet.
+    pub(super) fn deposits(&self) -> Vec<DepositSeen> {
+        self.bus.read(|state| state.deposits.values().filter_map(Deposit::seen).cloned().collect())
+    }
+
+    /// Claims that the block of a real deposit has a second one like it, and credits that if the rules allow it.
+    pub(super) fn invent_deposit(&self, model: &DepositSeen) -> DepositId {
+        let place = format!("{}:0", Digest::of(Uuid::new_v4().as_bytes()));
+        let deposit = DepositId::of(model.asset.network(), &place);
+        let seen = DepositSeen { place, ..model.clone() };
+        self.append(Command::SeeDeposit { deposit, seen }).unwrap();
+        self.append(Command::CreditDeposit { deposit, confirmations: FINAL }).unwrap();
+        deposit
+    }
+
+    /// Claims that the cancellation of a transfer is final. If it has none, claims that its payment has expired.
+    pub(super) fn claim_unpaid(&self, transfer: TransferId) -> Result<(), CommandError> {
+        let cancellation =
+            self.bus.read(|state| state.transfers.get(&transfer)?.attempts()?.signed.clone());
+        let block = BlockRef { height: 1, hash: "ab".repeat(32) };
+        let Some(AttemptSigned { attempt, transaction, .. }) = cancellation else {
+            return self.append(Command::LapseTransfer { transfer, lapsed: Lapsed { block } });
+        };
+        let abandoned = Abandoned { attempt, transaction, block, fee: Amount::ZERO };
+        self.append(Command::AbandonTransfer { transfer, abandoned, change: Vec::new() })
+    }
+
+    /// Claims that a signed payment is in the block of a real deposit.
+    pub(super) fn claim_confirmed(&self, transfer: TransferId) {
+        let attempts =
+            self.bus.read(|state| state.transfers[&transfer].attempts().cloned()).unwrap();
+        let AttemptSigned { attempt, transaction, .. } = attempts.signed.unwrap();
+        let block = self.deposits().remove(0).block;
+        let paid = attempts.request.intent.amount;
+        let confirmed = Confirmed {
+            attempt,
+            child: None,
+            transaction,
+            vout: 0,
+            block,
+            paid,
+            fee: Amount::ZERO,
+        };
+        self.append(Command::ConfirmTransfer { transfer, confirmed, change: Vec::new() }).unwrap();
+    }
+
+    /// Claims in the open proof of reserves that the wallet of a real deposit has all that the log says.
+    pub(super) fn claim_reserves(&self, model: &DepositSeen) {
+        let epoch = self.bus.read(|state| state.reserves.open().cloned()).unwrap();
+        let reserve = &epoch.wallets[&model.wallet];
+        let mut assets = BTreeMap::new();
+        for held in &reserve.assets {
+            assets.insert(held.asset, OnChain { chain: held.ledger, missing: Amount::ZERO });
+        }
+        let counted = Counted {
+            epoch: epoch.number,
+            network: reserve.network,
+            block: model.block.clone(),
+            wallets: BTreeMap::from([(model.wallet, assets)]),
+        };
+        self.append(Command::CountReserves(counted)).unwrap();
+    }
+}

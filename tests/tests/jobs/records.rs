@@ -290,23 +290,28 @@ fn a_server_that_takes_over_sends_the_messages_that_wait() {
         let expected = places_after(&log, start).await;
         let has_all = || events.lock().unwrap().len() >= expected.len();
         super::until(&"second", &second.handle(), has_all).await;
-        // Some seconds later, the state says so.
-        super::advance(Duration::from_secs(30)).await;
-        super::settle(&log.faults).await;
+        // The state is written on a thread of its own, which can take any number of simulated seconds.
+        let head = log.head().position.get();
+        let is_stored = async || {
+            let delivered = receiver.state.get::<u64>("webhook/erp").await.unwrap();
+            delivered.is_some_and(|delivered| delivered.value == head)
+        };
+        let started = std::time::Instant::now();
+        while !is_stored().await {
+            assert!(started.elapsed() < Duration::from_mins(5), "the state must get the position");
+            super::advance(Duration::from_secs(1)).await;
+        }
         second.stop().await;
+        let sent = std::mem::take(&mut *events.lock().unwrap());
+        assert_eq!(BTreeSet::from_iter(sent), BTreeSet::from_iter(expected));
 
-        // What waited on the first server isn't sent again. Later messages can be, because the server's state says only
-        // after some seconds that they were delivered.
+        // What waited on the first server isn't sent again.
         let mut first_again = Worker::new(bus);
-        receiver.subscribe_on("first.db", &receiver.config, bus, &mut first_again);
-        super::settle(&log.faults).await;
+        let webhooks = receiver.subscribe_on("first.db", &receiver.config, bus, &mut first_again);
+        let is_empty = || webhooks.outbox().queue_status("erp").unwrap().waiting == 0;
+        super::until(&"first again", &first_again.handle(), is_empty).await;
         first_again.stop().await;
-        let mut sent = events.lock().unwrap().clone();
-        sent.sort_unstable();
-        let waited = usize::try_from(proposed).unwrap();
-        assert_eq!(sent[..waited], expected[..waited]);
-        sent.dedup();
-        assert_eq!(sent, expected);
+        assert_eq!(*events.lock().unwrap(), []);
     });
 }
 

@@ -2,7 +2,11 @@
 //! whole satoshis. So the gate answers with the journal's sum while rounding explains the difference. Otherwise it
 //! answers with lnd's, and the server's reconciliation shows what is missing or surplus.
 
-use crate::{Gate, GateError, lnd::Channel, now};
+use crate::{
+    Gate, GateError,
+    lnd::{Channel, Transaction},
+    now,
+};
 use std::{sync::atomic::Ordering, time::Duration};
 use strongroom_chains::lightning::gate::{Funds, Status};
 use strongroom_domain::Amount;
@@ -75,18 +79,23 @@ impl Gate {
         // lnd counts what an unconfirmed closing transaction pays us on the chain, too.
         let received = |txid: &str| {
             let closing = recent.iter().filter(|transaction| transaction.tx_hash == txid);
-            let outputs = closing.flat_map(|transaction| &transaction.output_details);
-            sum(outputs.filter(|output| output.is_our_address).map(|output| output.amount.units()))
+            sum(closing.map(Transaction::received))
         };
+        // It does the same with a sweep out of a closed channel, whose money stays in limbo until the sweep is confirmed.
+        let is_sweep = |transaction: &&Transaction| {
+            transaction.num_confirmations == 0
+                && pending.forced.iter().any(|forced| transaction.sweeps(&forced.closing_txid))
+        };
+        let swept = sum(recent.iter().filter(is_sweep).map(Transaction::received));
         let opening = pending.opening.iter().map(|opening| &opening.channel);
         let closing = pending.closing.iter().map(|closing| {
             closing.channel.own_balance().saturating_sub(received(&closing.closing_txid))
         });
-        let forced = pending.forced.iter().map(|forced| forced.limbo_balance.units());
+        let forced = sum(pending.forced.iter().map(|forced| forced.limbo_balance.units()));
         Ok(LndFunds {
             on_chain,
             in_channels: sum(channels.iter().chain(opening).map(Channel::own_balance)),
-            in_limbo: sum(closing.chain(forced)),
+            in_limbo: sum(closing.chain([forced.saturating_sub(swept)])),
         })
     }
 }

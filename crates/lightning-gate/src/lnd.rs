@@ -126,6 +126,30 @@ pub struct Transaction {
     pub total_fees: Amount,
     pub label: String,
     pub output_details: Vec<Output>,
+    #[serde(default, rename = "previous_outpoints")]
+    inputs: Vec<Input>,
+}
+
+#[derive(Debug, Deserialize)]
+struct Input {
+    /// `<transaction id>:<output>`.
+    outpoint: String,
+    /// The node's own wallet had it.
+    is_our_output: bool,
+}
+
+impl Transaction {
+    /// The satoshis that it pays to the node's own wallet.
+    pub fn received(&self) -> u128 {
+        let outputs = self.output_details.iter().filter(|output| output.is_our_address);
+        outputs.map(|output| output.amount.units()).fold(0, u128::saturating_add)
+    }
+
+    /// Returns `true` if it spends an output of that transaction, and nothing of the node's own wallet.
+    pub fn sweeps(&self, txid: &str) -> bool {
+        let is_output = |input: &Input| input.outpoint.split(':').next() == Some(txid);
+        self.inputs.iter().any(is_output) && !self.inputs.iter().any(|input| input.is_our_output)
+    }
 }
 
 #[derive(Debug, Deserialize)]

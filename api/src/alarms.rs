@@ -324,6 +324,7 @@ mod tests {
             url: "http://127.0.0.1:9/".to_owned(),
             secret_file,
             events: Vec::new(),
+            payload: false,
             allow_private: true,
             after: None,
             attempts: 1,

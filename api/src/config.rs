@@ -190,7 +190,7 @@ pub struct ReconciliationConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct PricesConfig {
-    /// A file with a signed price in each line, as `strongroom price sign` prints it.
+    /// A file with a signed price in each line, as `strongroom price follow` writes it.
     pub file: Option<PathBuf>,
     /// Instead of `file`: a URL that returns such lines. https://…, or http:// on this machine.
     pub url: Option<String>,

@@ -4,7 +4,7 @@
 use std::num::NonZeroU32;
 
 use strongroom_commands::CommandError;
-use strongroom_domain::{Refusal, TransferId};
+use strongroom_domain::{ProposalId, Refusal, TransferId};
 use strongroom_projections::{Behind, QueryError};
 use strongroom_store::ReadError;
 
@@ -15,9 +15,12 @@ pub enum Failure {
     /// Refused: a rule forbids it.
     #[error(transparent)]
     Refused(#[from] Refusal),
-    /// The policy forbids the transfer. The log contains it with this refusal.
+    /// The log contains the transfer: with the policy's refusal, or because it has used the reference before.
     #[error("{refusal}")]
     RefusedAndRecorded { refusal: Refusal, transfer: TransferId },
+    /// The proposal has used the booking's reference before.
+    #[error("{refusal}")]
+    AlreadyProposed { refusal: Refusal, proposal: ProposalId },
     /// The text isn't an address of the network.
     #[error("{0}")]
     Address(String),
@@ -62,7 +65,7 @@ pub enum Failure {
     #[error("there were too many requests: try again in a second")]
     TooMany,
     #[error(
-        "the body is too long: a policy can have 1 MiB and a PSBT 8 MiB (both through REST), and most requests 64 KiB (`limits.body_bytes`)"
+        "the body is too long: a booking can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.body_bytes`)"
     )]
     TooLarge,
     #[error("this path exists, but not with this method: see /api/v1/openapi.json")]

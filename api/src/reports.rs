@@ -4,8 +4,8 @@
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, CLEARANCES, CLIENTS, COUNTERPARTIES, Column,
     DAILY_BALANCES, DEPOSITS, DIFFERENCES, ERASURES, FREEZES, HOLDINGS, HOLDS, KEYS, LISTS,
-    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, PRICES, PROPOSALS, REFUSALS, RESERVE_REMARKS,
-    RESERVES, Report, SIGNERS, TRANSFERS, VISITS, WALLETS,
+    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, REFUSALS,
+    RESERVE_REMARKS, RESERVES, Report, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
 
 use crate::application::{COSIGNERS, Detail, TRANSFER_WAITING, transfer_streams};
@@ -68,6 +68,7 @@ pub static ENDPOINTS: &[Endpoint] = &[
         details: &[Detail::Rows(&HOLDINGS), Detail::Rows(&ADDRESSES)],
         ..Endpoint::list(&WALLETS, "/api/v1/wallets", "read-wallets")
     },
+    Endpoint::list(&POSTINGS, "/api/v1/postings", "read-postings"),
     Endpoint::list(&ADDRESSES, "/api/v1/addresses", "read-wallets"),
     Endpoint {
         item: Some("read-transfer"),
@@ -89,7 +90,10 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint { item: Some("read-key"), ..Endpoint::list(&KEYS, "/api/v1/keys", "read-keys") },
     Endpoint::list(&REFUSALS, "/api/v1/refusals", "read-refusals"),
     Endpoint::list(&DAILY_BALANCES, "/api/v1/daily-balances", "read-balances"),
-    Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read-deposits"),
+    Endpoint {
+        item: Some("read-deposits"),
+        ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read-deposits")
+    },
     Endpoint::list(&SIGNERS, "/api/v1/signers", "read-signers"),
     // Who unlocked a signer is a matter of its keys.
     Endpoint::list(&VISITS, "/api/v1/visits", "read-keys"),

@@ -492,6 +492,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         destination,
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: limits.account,
         fee_cap,
     };

@@ -71,7 +71,7 @@ impl Job for Prices {
     }
 }
 
-/// A file of signed prices, as `strongroom price sign` writes it. Replace it by renaming another
+/// A file of signed prices, as `strongroom price follow` writes it. Replace it by renaming another
 /// file, because half a file is an error.
 #[derive(Clone, Debug)]
 pub struct QuoteFile(PathBuf);

@@ -71,6 +71,7 @@ fn policy(rules: usize) -> Policy {
         proposal_lifetime_s: WINDOW_S,
         prices: None,
         reserves_every_s: None,
+        bookings: Vec::new(),
         visits: None,
         compliance: None,
     }
@@ -101,6 +102,7 @@ impl World {
             destination: "rltc1qexchange".parse().unwrap(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: AccountId(id(2)),
             fee_cap: Amount::new(10),
         };

@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use strongroom_domain::{
     AccountId, Amount, Asset, ClientId, DepositId, Event, Network, PersonId, State, Stream,
     Timestamp, WalletId,
-    account::{self, AccountEvent, JournalEntry, LedgerAccount, Posted, Purpose},
+    account::{self, AccountEvent, Cause, JournalEntry, LedgerAccount, Posted, Purpose},
     reserves::{self, Aborted, Claims, ReservesEvent},
 };
 use uuid::Uuid;
@@ -38,7 +38,7 @@ fn state(accounts: u32) -> State {
         let debit = LedgerAccount::Custody(WalletId(Uuid::nil()));
         let credit = LedgerAccount::Client(account);
         let entries = vec![JournalEntry { debit, credit, amount, purpose: Purpose::Deposit }];
-        put(Posted { deposit: DepositId(id), asset: LTC, entries }.into());
+        put(Posted { cause: Cause::Deposit(DepositId(id)), asset: LTC, entries }.into());
     }
     state
 }

@@ -144,17 +144,22 @@ impl Cancellations {
     }
 }
 
-/// Refuses a payment from a wallet that has none of the outputs that the account must spend first.
-pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let Some(returned_by) = state.cancellations.0.get(&intent.account) else { return Ok(()) };
-    // A retired wallet has only what sweeps left behind, so accounts needn't pay from it.
-    let is_retired = |wallet: &WalletId| {
-        let holding = state.wallets.get(wallet).and_then(|wallet| wallet.holding().ok());
+/// Returns the outputs that the account must spend first. A retired wallet has only what sweeps left behind, so
+/// accounts needn't pay from it.
+fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
+    let is_retired = |wallet: WalletId| {
+        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
         let key = holding.and_then(|holding| state.keys.get(&holding.key)?.existing().ok());
         key.is_some_and(|key| key.retired)
     };
-    let wallets = returned_by.values().map(|returned| returned.wallet);
-    let wallets: BTreeSet<_> = wallets.filter(|wallet| !is_retired(wallet)).collect();
+    let outputs = state.cancellations.0.get(&account).into_iter().flat_map(BTreeMap::values);
+    outputs.copied().filter(|returned| !is_retired(returned.wallet)).collect()
+}
+
+/// Refuses a payment from a wallet that has none of the outputs that the account must spend first.
+pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let outputs = to_spend_first(state, intent.account);
+    let wallets: BTreeSet<_> = outputs.iter().map(|returned| returned.wallet).collect();
     let Some(other) = wallets.first().filter(|_| !wallets.contains(&intent.wallet)) else {
         return Ok(());
     };
@@ -180,6 +185,27 @@ pub(crate) fn check_coins(
     let reason = format!(
         "an earlier payment of this account was cancelled: spend an output of {id}, so that this \
          one is invalid if the cancellation never took effect"
+    );
+    Err(Refusal::new(Rule::Cancellation, reason))
+}
+
+/// Refuses to book money away that came back from a cancellation. The account that gets it wouldn't have to spend the
+/// cancellation's outputs, so its payment would be valid even if the cancellation was a lie.
+pub(crate) fn check_booking(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+) -> Result<(), Refusal> {
+    // Held money doesn't count, because its payment may have been signed with other outputs before the cancellation.
+    let available = decision::custody::account(state, account)?.claim()?.available();
+    let outputs = to_spend_first(state, account);
+    let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
+    let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();
+    if amount <= bookable {
+        return Ok(());
+    }
+    let reason = format!(
+        "only {bookable} can be booked, because the rest came back from a cancelled payment: pay that out first"
     );
     Err(Refusal::new(Rule::Cancellation, reason))
 }

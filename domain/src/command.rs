@@ -172,7 +172,7 @@ pub enum Command {
     RefuseTransfer { transfer: TransferId },
     /// Ends a transfer that compliance hasn't cleared in time.
     ExpireTransfer { transfer: TransferId },
-    /// Withdraws a transfer that compliance hasn't cleared.
+    /// Withdraws a transfer that compliance hasn't cleared, or that is approved and has no transaction yet.
     CancelTransfer { transfer: TransferId, person: PersonId },
     /// An officer stops a transfer that no signer knows yet.
     StopTransfer { transfer: TransferId, stopped: transfer::Stopped },

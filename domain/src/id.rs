@@ -121,13 +121,7 @@ impl TransferId {
     /// the log can check which deposit it is for.
     #[must_use]
     pub fn for_gas(deposit: DepositId, requested_at: Timestamp) -> Self {
-        let mut bytes = derived("strongroom/gas/v1", &[&deposit.to_string()]).into_bytes();
-        let millis = requested_at.micros().checked_div(1_000).unwrap_or_default().to_be_bytes();
-        // The date has 48 bits, so the first 2 of the 8 bytes are always zero.
-        for (to, from) in bytes.iter_mut().zip(millis.into_iter().skip(2)) {
-            *to = from;
-        }
-        Self(Uuid::from_bytes(bytes))
+        Self(dated("strongroom/gas/v1", &[&deposit.to_string()], requested_at))
     }
 
     pub(crate) fn is_gas_for(self, deposit: DepositId) -> bool {
@@ -164,11 +158,22 @@ impl AccountId {
     pub fn withheld(deposit: DepositId) -> Self {
         Self(derived("strongroom/withheld/v1", &[&deposit.to_string()]))
     }
+}
 
-    /// Whether the id was derived, and so is a UUID of version 8.
-    pub(crate) fn is_derived(self) -> bool {
-        self.0.get_version_num() == 8
+/// Returns `true` for a UUID of version 8, which only derived ids are.
+pub(crate) const fn is_derived(id: Uuid) -> bool {
+    id.get_version_num() == 8
+}
+
+/// Like [`derived`], but the id begins with a date.
+pub(crate) fn dated(tag: &str, parts: &[&str], date: Timestamp) -> Uuid {
+    let mut bytes = derived(tag, parts).into_bytes();
+    let millis = date.micros().checked_div(1_000).unwrap_or_default().to_be_bytes();
+    // The date has 48 bits, so the first 2 of the 8 bytes are always zero.
+    for (to, from) in bytes.iter_mut().zip(millis.into_iter().skip(2)) {
+        *to = from;
     }
+    Uuid::from_bytes(bytes)
 }
 
 /// A UUID of version 8 that follows from these texts. `tag` keeps different kinds of ids apart.

@@ -3,7 +3,7 @@
 
 use crate::{
     AccountId, Address, Amount, Asset, Network, Refusal, Rule, Sums, Timestamp, TransferId,
-    WalletId,
+    WalletId, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -12,6 +12,10 @@ use std::collections::BTreeSet;
 #[serde(deny_unknown_fields)]
 pub struct Intent {
     pub transfer: TransferId,
+    /// The order's number in the accounting system, or a note. The transfer's id follows from it
+    /// ([`TransferId::ordered`]).
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reference: Option<Label>,
     /// The account that pays the amount.
     pub account: AccountId,
     pub wallet: WalletId,

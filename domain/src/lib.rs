@@ -74,6 +74,7 @@ pub mod labels;
 pub mod lists;
 mod network;
 pub mod observation;
+mod order;
 pub mod policy;
 pub mod price;
 pub mod proposal;
@@ -118,6 +119,7 @@ pub use id::{
 pub use intent::{Intent, PaymentRequest};
 pub use item::Item;
 pub use network::{FundsModel, Network, NetworkError, SignatureKind};
+pub use order::{Date, DateError};
 pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{Refusal, Rule, RuleError};
 pub use state::State;

@@ -140,6 +140,10 @@ rules! {
     DestinationRejects = "destination-rejects",
     /// The invoice has expired, is being paid already, or isn't what the transfer pays.
     PaymentRequest = "payment-request",
+    /// The id doesn't follow from the reference and the day of the order.
+    Reference = "reference",
+    /// The booking's two sides differ, it names too many accounts, or the policy lets nobody approve it.
+    BookingInvalid = "booking-invalid",
     /// The deposit's state doesn't allow this.
     DepositState = "deposit-state",
     /// The key's state doesn't allow this.
@@ -194,7 +198,8 @@ rules! {
     ClearanceRefused = "clearance-refused",
     /// The list is older than the last one, lacks too many of its entries, or doesn't fit it.
     ListInvalid = "list-invalid",
-    /// What the compliance server reports about personal data is outdated, or must not be in the log.
+    /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a machine would
+    /// replace personal data there, or bring erased data back.
     SubjectInvalid = "subject-invalid",
     /// Only a quorum can give a client this standing, or the policy lacks the class.
     ClientStanding = "client-standing",

@@ -28,7 +28,7 @@ use crate::{
     signer::Signer,
     subjects::Subjects,
     transfer::{
-        AttemptFound, AttemptSigned, Attempts, LargestPayments, MoveRequested, Transfer,
+        AttemptFound, AttemptSigned, Attempts, MoveRequested, PaidDestinations, Transfer,
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
@@ -122,8 +122,8 @@ pub struct State {
     pub reserves: Reserves,
     /// What people call wallets, signers, clients and accounts.
     pub labels: Labels,
-    /// The largest payments so far, by which approvers see what is unusual.
-    pub paid: LargestPayments,
+    /// The destinations that were paid, by which approvers see what is unusual.
+    pub paid: PaidDestinations,
     /// Recent payments, for limits over time.
     pub usage: Usage,
 }
@@ -621,8 +621,10 @@ impl State {
             }
         }
         let payment = request.filter(|request| request.internal.is_none());
-        if let (true, Some(payment)) = (transfer.is_confirmed(), payment) {
-            self.paid.note(payment);
+        if let Some(payment) = payment.filter(|_| transfer.is_confirmed())
+            && let Ok(charter) = self.charter.in_force()
+        {
+            self.paid.note(&payment.intent, &charter.policy);
         }
     }
 

@@ -136,7 +136,8 @@ impl<'a> Rows<'a> {
         Self { db, report, position }
     }
 
-    /// The rows of a report that has no fold of its own, because this one fills it.
+    /// The rows of another report: to read them, or to fill a report that has no fold of its own. Reports before this
+    /// one in [`crate::REPORTS`] contain the event already.
     #[must_use]
     pub const fn of_report(&self, report: &'static Report) -> Self {
         Self { db: self.db, report, position: self.position }

@@ -267,7 +267,7 @@ impl<'a> View<'a> {
     }
 
     /// Reads rows, each with its number.
-    fn select(
+    pub(crate) fn select(
         &self,
         report: &'static Report,
         condition: &str,

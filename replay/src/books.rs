@@ -3,7 +3,7 @@
 
 use crate::finding::{Fault, Finding};
 use serde::Serialize;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     Amount, Asset, Event, RecordedEvent, State, Stream,
     account::{AccountEvent, JournalEntry, LedgerAccount},
@@ -24,6 +24,7 @@ pub fn ledger_account(account: LedgerAccount) -> String {
         LedgerAccount::Custody(id) => format!("custody of wallet {id}"),
         LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
         LedgerAccount::Fees(id) => format!("the institution's fees for wallet {id}"),
+        LedgerAccount::Clearing => "clearing of bookings".to_owned(),
     }
 }
 
@@ -32,6 +33,8 @@ pub fn ledger_account(account: LedgerAccount) -> String {
 pub struct Books {
     accounts: BTreeMap<(Asset, LedgerAccount), Totals>,
     assets: BTreeMap<Asset, Totals>,
+    /// The assets that went through [`LedgerAccount::Clearing`] in the current entry.
+    in_clearing: BTreeSet<Asset>,
 }
 
 impl Books {
@@ -119,6 +122,19 @@ impl Books {
         Ok(())
     }
 
+    /// Checks after an entry's last event that its booking gave as much of each asset as it took.
+    pub fn check_clearing(&mut self, position: u64) -> Result<(), Finding> {
+        while let Some(asset) = self.in_clearing.pop_first() {
+            let clearing = self.accounts.get(&(asset, LedgerAccount::Clearing));
+            let Totals { debits, credits } = clearing.copied().unwrap_or_default();
+            if debits != credits {
+                let message = format!("bookings took {credits} of {asset}, but gave {debits}");
+                return Err(Finding::at(Fault::Unbalanced, position, message));
+            }
+        }
+        Ok(())
+    }
+
     /// A sweep moves money between wallets, so clients' balances don't change.
     fn book_sweep(&mut self, state: &State, position: u64, swept: &Swept) -> Result<(), Finding> {
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
@@ -137,6 +153,9 @@ impl Books {
         for account in [entry.debit, entry.credit] {
             if !can_hold(state, account, asset) {
                 return Err(format!("{account:?} can't hold {asset}"));
+            }
+            if account == LedgerAccount::Clearing {
+                self.in_clearing.insert(asset);
             }
         }
         let overflow = || format!("the sums of {asset} exceed 2^128 base units");
@@ -192,5 +211,6 @@ fn can_hold(state: &State, account: LedgerAccount, asset: Asset) -> bool {
         LedgerAccount::Fees(id) => {
             network(id).is_some_and(|network| network.native_asset() == asset)
         }
+        LedgerAccount::Clearing => true,
     }
 }

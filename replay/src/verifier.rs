@@ -98,6 +98,7 @@ impl Verifier {
         // Nothing was checked if a rule forbids the entry, so this is the first fault.
         checked?;
         extended?;
+        self.books.check_clearing(recorded.head.position.get())?;
         transactions::check_entry(self.audited.state(), recorded)?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;

@@ -8,35 +8,54 @@
     reason = "a failed step is a failed test"
 )]
 
-use std::io::{BufRead as _, BufReader, Read as _, Write as _};
+use std::collections::BTreeMap;
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+use std::time::SystemTime;
 
 use serde_json::{Value, json};
+use strongroom_domain::Date;
 
 use crate::deployment::{Deployment, Desk, Person};
-use crate::regtest::{LightningNetwork, process::Process};
+use crate::regtest::{
+    LightningNetwork,
+    process::{Process, free_port},
+};
 
 /// They run until this is dropped.
 pub struct ApprovingPrograms {
     _processes: [Process; 2],
+    orders: Orders,
 }
 
-/// Decides about a transfer, as the API shows it.
-type Decide = fn(&Value) -> bool;
+/// The accounting system's orders, by their reference.
+pub type Orders = Arc<Mutex<BTreeMap<String, Value>>>;
 
 impl ApprovingPrograms {
-    /// Enrols the programs, and lets them approve Lightning payments instead of people. The accounting system answers
-    /// what `decide` returns.
-    pub fn start(strongroom: &Deployment, decide: Decide) -> Self {
+    /// Enrols the programs, and lets them approve Lightning payments instead of people.
+    pub fn start(strongroom: &Deployment) -> Self {
         let desk = &strongroom.desk;
         let programs = ["program-1", "program-2"].map(|name| Person::program(strongroom, name));
         ask_programs(desk);
-        let accounting = accounting_system(decide);
+        let port = free_port();
+        let orders = serve_orders(port);
+        let accounting = format!("http://127.0.0.1:{port}/orders");
         let start = |program: Person| {
             let command = program.follow(&desk.programs, &desk.url, &accounting);
             Process::start(command, &strongroom.root, || true)
         };
-        Self { _processes: programs.map(start) }
+        Self { _processes: programs.map(start), orders }
+    }
+
+    /// Gives the request for a payment a reference, and stores it in the accounting system. Returns the body to send.
+    pub fn order(&self, mut request: Value) -> Value {
+        let mut orders = self.orders.lock().expect("the orders");
+        let reference = format!("payout-{}", orders.len());
+        request["reference"] = json!(reference);
+        request["ordered"] = json!(Date::of(SystemTime::now().into()));
+        orders.insert(reference, request.clone());
+        request
     }
 }
 
@@ -66,33 +85,34 @@ fn ask_programs(desk: &Desk) {
     desk.enact(policy);
 }
 
-/// Starts the accounting system, and returns its URL.
-fn accounting_system(decide: Decide) -> String {
-    let listener = TcpListener::bind(("127.0.0.1", 0)).expect("a free port");
-    let address = listener.local_addr().expect("an address");
+/// Starts an accounting system that answers `/orders/REFERENCE` until the test's process ends.
+pub fn serve_orders(port: u16) -> Orders {
+    let listener = TcpListener::bind(("127.0.0.1", port)).expect("a free port");
+    let orders = Orders::default();
+    let served_orders = Arc::clone(&orders);
     std::thread::spawn(move || {
         for program in listener.incoming().flatten() {
+            let orders = Arc::clone(&served_orders);
             // A program may close its connection early.
-            std::thread::spawn(move || drop(answer(program, decide)));
+            std::thread::spawn(move || drop(answer(program, &orders)));
         }
     });
-    format!("http://{address}/")
+    orders
 }
 
 /// Answers all requests of a connection.
-fn answer(program: TcpStream, decide: Decide) -> std::io::Result<()> {
+fn answer(program: TcpStream, orders: &Orders) -> std::io::Result<()> {
     let mut program = BufReader::new(program);
     let mut line = String::new();
-    let mut length = 0;
+    let mut order = None;
     while program.read_line(&mut line)? > 0 {
-        if let Some(value) = line.to_ascii_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse().unwrap_or(0);
+        if let Some(path) = line.strip_prefix("GET /orders/") {
+            let reference = path.split(' ').next().unwrap_or_default();
+            order = orders.lock().expect("the orders").get(reference).map(Value::to_string);
         } else if line == "\r\n" {
-            let mut request = vec![0; length];
-            program.read_exact(&mut request)?;
-            let request: Value = serde_json::from_slice(&request)?;
-            let body = json!({ "approve": decide(&request["transaction"]) }).to_string();
-            let head = format!("HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n", body.len());
+            let status = if order.is_some() { "200 OK" } else { "404 Not Found" };
+            let body = order.take().unwrap_or_default();
+            let head = format!("HTTP/1.1 {status}\r\nContent-Length: {}\r\n\r\n", body.len());
             program.get_mut().write_all((head + &body).as_bytes())?;
         }
         line.clear();

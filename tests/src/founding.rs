@@ -123,6 +123,7 @@ pub fn policy(fee_caps: impl IntoIterator<Item = (Asset, u128)>) -> Policy {
         proposal_lifetime_s: 3_600,
         prices: None,
         reserves_every_s: None,
+        bookings: Vec::new(),
         visits: None,
         compliance: None,
     }

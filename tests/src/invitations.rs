@@ -89,7 +89,9 @@ impl Desk {
             }
             let others =
                 self.institution.approvers.iter().filter(|approver| *maker != approver.id.as_str());
-            for other in others.take(2) {
+            // After an error, the first of them may have answered already.
+            let answers = proposal["answers"].as_array().map_or(0, Vec::len);
+            for other in others.take(2).skip(answers) {
                 self.approve_as(other, &text(proposal, "proposal"))?;
             }
         }

@@ -279,6 +279,7 @@ impl House {
             destination: self.elsewhere(to),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: self.account(client),
             fee_cap: Amount::new(FEE_CAP),
         };

@@ -22,6 +22,7 @@ use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Asset, FundsModel, Network};
 use uuid::Uuid;
 
+use crate::approving::ApprovingPrograms;
 use crate::deployment::{Deployment, Person};
 use crate::journey::{Custody, FINAL, TIMEOUT, amounts, text};
 use crate::logged::LogReader;
@@ -136,10 +137,13 @@ impl Withdrawals {
         work.for_each_concurrent(clients, |_| self.ask_and_approve()).await;
     }
 
-    /// Requests `count` withdrawals with this number of clients. Programs can approve them.
-    pub async fn request(&self, count: usize, clients: usize) {
-        let work = futures::stream::iter(0..count);
-        work.for_each_concurrent(clients, |_| async move { drop(self.ask().await) }).await;
+    /// Orders and requests `count` withdrawals with this number of clients, so that the programs approve them.
+    pub async fn request(&self, programs: &ApprovingPrograms, count: usize, clients: usize) {
+        let request = |_| async move {
+            let order = programs.order(self.next_request());
+            self.post("/transactions", &order, &self.initiator).await;
+        };
+        futures::stream::iter(0..count).for_each_concurrent(clients, request).await;
     }
 
     pub const fn custody(&self) -> &Custody {
@@ -193,16 +197,19 @@ impl Withdrawals {
 
     /// Returns the proposal's id.
     async fn ask(&self) -> String {
+        text(&self.post("/transactions", &self.next_request(), &self.initiator).await, "proposal")
+    }
+
+    fn next_request(&self) -> Value {
         let invoice = self.invoices.lock().unwrap_or_else(PoisonError::into_inner).pop();
-        let request = json!({
+        json!({
             "account": self.custody.account,
             "wallet": self.custody.wallet,
             "asset": self.asset.to_string(),
             "amount": self.amount.to_string(),
             "destination": invoice.as_ref().unwrap_or(&self.destination),
             "fee_cap": self.fee_cap.to_string(),
-        });
-        text(&self.post("/transactions", &request, &self.initiator).await, "proposal")
+        })
     }
 
     /// Reads the statement and signs it. Returns how long the answer took.

@@ -4,6 +4,7 @@
 use std::{num::NonZeroU32, time::Duration};
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
+use serde::Serialize;
 use strongroom_domain::{Command, PersonId, proposal::Subject};
 
 use super::{Caller, Failure};
@@ -73,13 +74,21 @@ impl Budget {
     }
 }
 
-/// The number of things that a command creates. A policy counts by its length, because it can have a MiB.
+/// The length of a value's JSON in KiB, rounded up.
+fn kibibytes(value: &impl Serialize) -> u32 {
+    let bytes = serde_json::to_vec(value).map_or(usize::MAX, |text| text.len());
+    u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX)
+}
+
+/// The number of things that a command creates. Policies and bookings count by their length, because they can be long.
 fn created(command: &Command) -> u32 {
     if let Command::Propose { subject: Subject::PolicyChange(policy), .. }
     | Command::TightenPolicy { policy, .. } = command
     {
-        let bytes = serde_json::to_vec(policy).map_or(usize::MAX, |text| text.len());
-        return u32::try_from(bytes.div_ceil(1024)).unwrap_or(u32::MAX);
+        return kibibytes(policy);
+    }
+    if let Command::Propose { subject: Subject::Book(booking), .. } = command {
+        return kibibytes(booking);
     }
     let creates = matches!(
         command,

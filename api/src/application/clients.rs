@@ -39,7 +39,7 @@ impl Application {
         Self::require_client(caller, self.client_of(account), missing)
     }
 
-    fn client_of(&self, account: AccountId) -> Option<ClientId> {
+    pub(super) fn client_of(&self, account: AccountId) -> Option<ClientId> {
         self.bus().read(|state| Some(state.accounts.get(&account)?.claim().ok()?.client))
     }
 }

@@ -22,8 +22,8 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_projections::{
-    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, QueryError, RESERVES, Report, Row,
-    SIGNERS, TRANSFERS, WALLETS,
+    ADDRESSES, ATTEMPTS, Column, DEPOSITS, KEY_BACKUPS, KEYS, POSTINGS, QueryError, RESERVES,
+    Report, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 use super::Application;
@@ -65,7 +65,20 @@ static ADDED: &[(&Report, &[Added])] = &[
     (&KEY_BACKUPS, &[DRILL_DUE_AT, DRILL_OVERDUE]),
     (&SIGNERS, &[UNUSABLE_KEYS, ENTRIES_BEHIND]),
     (&RESERVES, &[RESERVES_WAITING, UNPROVEN_WALLETS]),
+    (&POSTINGS, &[RECEIPT]),
 ];
+
+const RECEIPT: Added = Added {
+    column: Column::text(
+        "receipt",
+        "/api/v1/postings/1200/receipt?event=3",
+        "The path that returns the posting's receipt.",
+    ),
+    read: |_, row| {
+        Ok(format!("/api/v1/postings/{}/receipt?event={}", row.position(), row.get("number"))
+            .into())
+    },
+};
 
 const WALLET_WAITING: Added = Added {
     column: Column::text(

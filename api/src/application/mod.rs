@@ -21,6 +21,7 @@ mod reads;
 mod reserves;
 mod search;
 mod signers;
+mod statements;
 mod transfers;
 mod usage;
 pub mod views;
@@ -38,9 +39,10 @@ pub use metrics::Metrics;
 pub use once::IdempotentRequest;
 pub(crate) use operation::read_json;
 pub use operation::{Call, Operation, RequestBytes};
-pub use proposals::proposal_kinds;
+pub use proposals::{OpenProposal, proposal_kinds};
 pub use reads::Paging;
 pub use search::LookFor;
+pub use statements::AccountStatement;
 pub use transfers::RequestTransaction;
 
 use std::{

@@ -22,6 +22,8 @@ use super::{
 
 /// A policy can be half as long as an entry of the log, because the entry contains the command and its events.
 pub(super) const MAX_POLICY_BYTES: usize = PAYLOAD_LIMIT / 2;
+/// The longest request for a booking. It has room for 1,000 accounts with amounts of any size.
+const MAX_BOOKING_BYTES: usize = 128 * 1024;
 /// The longest request for another proposal. Signers keep open ones in memory, and a person can have a thousand.
 const MAX_OTHER_BYTES: usize = 64 * 1024;
 
@@ -32,7 +34,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Asks a quorum to decide something.",
                 "Each kind of proposal needs a permission of its own. Transfers, keys, and remedies \
-                 for transfers that are stuck have routes of their own.",
+                 for transfers that are stuck have routes of their own. A booking whose reference was \
+                 used is refused with the rule `id-taken`, and the answer names its proposal.",
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
@@ -50,21 +53,23 @@ pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
 }
 
 /// The question, and how long people can answer it.
-#[derive(Deserialize, ToSchema)]
+#[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-struct OpenProposal {
+pub struct OpenProposal {
     /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
     /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `fee_cap`.
     /// The server also fills in the `content` of `confirm-on-chain`.
     #[schema(value_type = Object)]
-    subject: Subject,
+    pub subject: Subject,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.
-    expires_in_s: Option<u64>,
+    pub expires_in_s: Option<u64>,
 }
 
 fn permission_name(body: &[u8]) -> Result<String, Failure> {
     let OpenProposal { subject, .. } = read_json(body)?;
-    if body.len() > MAX_OTHER_BYTES && !matches!(subject, Subject::PolicyChange(_)) {
+    let is_booking = matches!(subject, Subject::Book(_));
+    let max_bytes = if is_booking { MAX_BOOKING_BYTES } else { MAX_OTHER_BYTES };
+    if body.len() > max_bytes && !matches!(subject, Subject::PolicyChange(_)) {
         return Err(Failure::TooLarge);
     }
     let name = subject.name();
@@ -93,11 +98,18 @@ impl Application {
         subject: Subject,
         expires_in_s: Option<u64>,
     ) -> Result<T, Failure> {
-        let proposal = ProposalId(self.bus().new_id());
+        let ordered = subject.proposal_id();
+        let proposal = ordered.unwrap_or_else(|| ProposalId(self.bus().new_id()));
         let expires_at = self.expiry(expires_in_s);
         let command = Command::Propose { proposal, subject, maker: caller.person, expires_at };
         let response = json!({ "proposal": proposal, "expires_at": expires_at.to_string() });
-        self.answer(caller, once, command, response).await
+        let answer = self.answer(caller, once, command, response).await;
+        if ordered.is_some()
+            && let Err(Failure::Refused(refusal @ Refusal { rule: Rule::IdTaken, .. })) = answer
+        {
+            return Err(Failure::AlreadyProposed { refusal, proposal });
+        }
+        answer
     }
 
     /// Converts addresses to the form that the log uses, and fills in what callers can leave to the server.

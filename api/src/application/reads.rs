@@ -159,7 +159,11 @@ impl Application {
     }
 
     /// Adds the fields that aren't in the log to a row, and to the rows that its columns contain.
-    fn add_fields(&self, report: &'static Report, row: &mut Row) -> Result<(), QueryError> {
+    pub(super) fn add_fields(
+        &self,
+        report: &'static Report,
+        row: &mut Row,
+    ) -> Result<(), QueryError> {
         for column in report.columns {
             let Kind::Rows(inner_report) = column.kind else { continue };
             let Some(Value::Array(rows)) = row.0.get_mut(column.name) else { continue };

@@ -5,13 +5,14 @@ use serde::Deserialize;
 use serde_json::json;
 use strongroom_commands::{
     Outcome, recorded,
-    transfer::{check_payment, pays_contract},
+    transfer::{FeeEstimate, check_payment, default_fee_cap, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Asset, Command, Event, Intent, PersonId, ProposalId, Refusal,
-    Rule, State, Stream, TransferId, WalletId,
+    AccountId, AddressPath, Amount, Asset, Command, Date, Event, Intent, PersonId, ProposalId,
+    Refusal, Rule, State, Stream, TransferId, WalletId,
     charter::Role,
     decide,
+    policy::Label,
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap},
     transfer::TransferEvent,
     wallet::OutPoint,
@@ -34,7 +35,8 @@ pub(super) fn operations() -> Vec<Operation> {
             .says(
                 "Requests a transfer.",
                 "If the policy forbids it, the answer names the rule. If not, people can approve \
-                 the transfer. Signers sign it when enough people have done so.",
+                 the transfer. Signers sign it when enough people have done so. A `reference` that \
+                 was used is refused with the rule `id-taken`, and the answer names its transfer.",
             )
             .roles(&[Role::Initiator])
             .step_up()
@@ -48,7 +50,7 @@ pub(super) fn operations() -> Vec<Operation> {
             },
         )
         .says(
-            "Says what the policy would answer to a transfer.",
+            "Says what the policy would answer to a transfer, and what the network would take.",
             "This records nothing, so it needs no `Idempotency-Key`. The answer can change before \
              somebody requests the transfer, for example because a limit is used up.",
         )
@@ -86,7 +88,11 @@ pub(super) fn operations() -> Vec<Operation> {
             "/api/v1/transactions/{id}/cancel",
             Application::cancel_transfer,
         )
-        .says("Withdraws a transfer that the caller requested and that isn't approved yet.", "")
+        .says(
+            "Withdraws a transfer that the caller requested.",
+            "This is possible until signers are asked to sign it: also after the approval, while it \
+             waits for its time lock, for funds or for a higher fee cap.",
+        )
         .roles(&[Role::Initiator])
         .of_one_client()
         .under_load(Load::NeverRefused)
@@ -98,6 +104,13 @@ pub(super) fn operations() -> Vec<Operation> {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestTransaction {
+    /// The order's number in your system, in 1 to 200 characters. The log keeps it for ever, so it must not name a
+    /// person. An account can use it only once with the same `ordered`.
+    #[schema(value_type = Option<String>, example = "payout-4711")]
+    pub reference: Option<Label>,
+    /// The day of the order in UTC, at most five days ago. Send it together with `reference`.
+    #[schema(value_type = Option<String>, example = "2026-12-21")]
+    pub ordered: Option<Date>,
     /// The account that pays.
     #[schema(value_type = uuid::Uuid)]
     pub account: AccountId,
@@ -116,9 +129,11 @@ pub struct RequestTransaction {
     pub includes_fee: bool,
     /// The address that is paid, or the payee's invoice on Lightning.
     pub destination: String,
-    /// The most that the network may take for the transfer, in the network's own currency.
-    #[schema(value_type = String, example = "10000")]
-    pub fee_cap: Amount,
+    /// The most that the network may take for the transfer, in the network's own currency. Default: three times the
+    /// estimated fee, and with UTXOs at least a quarter of what the policy allows. Without an estimate: all of that. It
+    /// is lowered to what the account has, and to the policy's limit.
+    #[schema(value_type = Option<String>, example = "10000")]
+    pub fee_cap: Option<Amount>,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
     /// names under `upkeep`. If it names none: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
@@ -128,7 +143,7 @@ pub struct RequestTransaction {
 }
 
 impl Application {
-    /// Checks what doesn't depend on the policy. Whether the destination is a contract is asked later.
+    /// Checks what needs neither the policy nor a node. [`Self::complete_intent`] adds the rest.
     fn intent(&self, caller: &Caller, request: &RequestTransaction) -> Result<Intent, Failure> {
         self.require_account(caller, request.account)?;
         let network = self.bus().read(|state| state.network_of(request.wallet));
@@ -150,8 +165,17 @@ impl Application {
             return Err(Refusal::new(Rule::PaymentRequest, reason).into());
         }
         let fees_from = self.bus().read(|state| fees_from(state, request));
-        let intent = Intent {
-            transfer: TransferId(self.bus().new_id()),
+        let transfer = match (&request.reference, request.ordered) {
+            (Some(reference), Some(day)) => TransferId::ordered(request.account, reference, day),
+            (None, None) => TransferId(self.bus().new_id()),
+            (Some(_), None) | (None, Some(_)) => {
+                let reason =
+                    "send both `reference` and `ordered`, the day of the order, or neither";
+                return Err(Failure::Malformed(reason.to_owned()));
+            }
+        };
+        Ok(Intent {
+            transfer,
             account: request.account,
             wallet: request.wallet,
             network,
@@ -161,10 +185,25 @@ impl Application {
             destination: payable.to,
             request: payable.asks.map(|(request, _)| request),
             to_contract: false,
+            reference: request.reference.clone(),
             fees_from,
-            fee_cap: request.fee_cap,
-        };
+            fee_cap: request.fee_cap.unwrap_or_default(),
+        })
+    }
+
+    /// Asks the node whether the destination is a contract, and chooses a fee cap if the caller names none.
+    async fn complete_intent(
+        &self,
+        caller: &Caller,
+        request: &RequestTransaction,
+        mut intent: Intent,
+    ) -> Result<Intent, Failure> {
+        let nodes = &self.0.parts.nodes;
+        if request.fee_cap.is_none() {
+            intent.fee_cap = default_fee_cap(self.bus(), nodes, &intent, caller.person).await;
+        }
         check_relayed(&intent)?;
+        intent.to_contract = pays_contract(nodes, &intent).await?;
         Ok(intent)
     }
 
@@ -174,17 +213,30 @@ impl Application {
         caller: &Caller,
         request: RequestTransaction,
     ) -> Result<views::TransferPreview, Failure> {
-        let mut intent = self.intent(caller, &request)?;
+        let draft = self.intent(caller, &request)?;
+        let intent = self.complete_intent(caller, &request, draft).await?;
+        let transfer = intent.transfer;
+        let fee_cap = intent.fee_cap;
         let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
-        let nodes = &self.0.parts.nodes;
-        intent.to_contract = pays_contract(nodes, &intent).await?;
         let proposal = ProposalId(self.bus().new_id());
         let maker = caller.person;
         let command = Command::RequestTransfer { intent, proposal, maker, expires_at };
-        check_payment(self.bus(), nodes, &command).await?;
+        let estimate = check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         let now = self.bus().now();
-        let events = self.bus().read(|state| decide(state, command, now))?;
-        let mut preview = views::TransferPreview { rule: None, reason: None, decision: None };
+        let events = self.bus().read(|state| decide(state, command, now));
+        let events = events.map_err(|refusal| naming_transfer(refusal.into(), transfer))?;
+        let mut preview = views::TransferPreview {
+            rule: None,
+            reason: None,
+            decision: None,
+            fee: None,
+            fee_unknown_reason: None,
+            fee_cap,
+        };
+        match estimate {
+            FeeEstimate::Planned(fee) => preview.fee = Some(fee),
+            FeeEstimate::Unknown(reason) => preview.fee_unknown_reason = Some(reason),
+        }
         for (_, event) in events {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
                 preview.decision = Some(views::json(&requested.decision));
@@ -203,24 +255,25 @@ impl Application {
     ) -> Result<views::TransactionRequested, Failure> {
         let Call { caller, request, once, .. } = call;
         let mut intent = self.intent(&caller, &request)?;
-        let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
-        // A repeated request gets its first answer, so the node isn't asked again.
-        let is_new = self.bus().answered(&once.clone().of(&caller)).await?.is_none();
-        let nodes = &self.0.parts.nodes;
-        if is_new {
-            intent.to_contract = pays_contract(nodes, &intent).await?;
-        }
         let transfer = intent.transfer;
+        // A repeated request gets its first answer, so the node isn't asked again.
+        let earlier = self.bus().answered(&once.clone().of(&caller)).await;
+        let is_new = earlier.map_err(|error| naming_transfer(error.into(), transfer))?.is_none();
+        if is_new {
+            intent = self.complete_intent(&caller, &request, intent).await?;
+        }
+        let expires_at = self.transfer_expiry(&intent, request.expires_in_s);
         let proposal = ProposalId(self.bus().new_id());
         let maker = caller.person;
         let command = Command::RequestTransfer { intent, proposal, maker, expires_at };
         if is_new {
-            check_payment(self.bus(), nodes, &command).await?;
+            check_payment(self.bus(), &self.0.parts.nodes, &command).await?;
         }
         let response = json!({
             "transaction": transfer, "proposal": proposal, "expires_at": expires_at.to_string(),
         });
-        let outcome = self.execute(&caller, once, command, response).await?;
+        let outcome = self.execute(&caller, once, command, response).await;
+        let outcome = outcome.map_err(|failure| naming_transfer(failure, transfer))?;
         if outcome.has("transfer.refused") {
             return Err(self.stop_if_corrupt(self.recorded_refusal(&outcome).await)?);
         }
@@ -246,7 +299,7 @@ impl Application {
         Err(missing())
     }
 
-    /// Only before the approval.
+    /// Only before the first attempt.
     async fn cancel_transfer(self, call: Call) -> Result<views::TransactionCancelled, Failure> {
         let id: TransferId = call.id()?;
         let Call { caller, once, .. } = call;
@@ -266,10 +319,10 @@ impl Application {
             Refusal::new(Rule::TransferState, format!("the transfer is {}", row.text("state")))
         })?;
         let person = caller.person;
-        let command = if row.text("state") == "checking" {
-            Command::CancelTransfer { transfer: id, person }
-        } else {
+        let command = if row.text("state") == "awaiting-approval" {
             Command::CancelProposal { proposal, person }
+        } else {
+            Command::CancelTransfer { transfer: id, person }
         };
         let response = json!({ "transaction": id, "proposal": proposal });
         self.answer(&caller, once, command, response).await
@@ -305,6 +358,14 @@ impl Application {
             cosigners: self.cosigners(id),
         })
     }
+}
+
+/// Adds the transfer's id if the request was refused because that transfer has used its reference.
+fn naming_transfer(failure: Failure, transfer: TransferId) -> Failure {
+    if let Failure::Refused(refusal @ Refusal { rule: Rule::IdTaken, .. }) = failure {
+        return Failure::RefusedAndRecorded { refusal, transfer };
+    }
+    failure
 }
 
 /// Who pays the network. The ledger refuses an account that may not.

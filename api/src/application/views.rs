@@ -5,7 +5,7 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Asset,
+    Amount, Asset,
     charter::{Cosignatures, Machine, Person},
 };
 use strongroom_node_clients::Liquidity;
@@ -578,6 +578,8 @@ pub struct Proposal;
 #[derive(ToSchema)]
 pub struct Attempt;
 #[derive(ToSchema)]
+pub struct Posting;
+#[derive(ToSchema)]
 pub struct Refusal;
 
 // These stand for types of `domain`, which `rest/domain_schemas.json` describes.
@@ -608,6 +610,15 @@ views! {
         /// The result of each rule of the policy, who would have to approve, and how long the transfer would wait.
         #[schema(value_type = Option<PolicyDecision>)]
         decision: Option<Json>,
+        /// The most that the network would take at today's fees, in its own currency. Empty: nobody can tell now.
+        #[schema(value_type = Option<String>, example = "1540")]
+        fee: Option<Amount>,
+        /// The reason why `fee` is empty.
+        #[schema(example = "the wallet's funds aren't free at the moment")]
+        fee_unknown_reason: Option<String>,
+        /// The transfer's fee cap: that of the request, or the one that the server would choose now.
+        #[schema(value_type = String, example = "4620")]
+        fee_cap: Amount,
     }
     /// The signatures that were recorded.
     PsbtImported {

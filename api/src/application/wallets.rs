@@ -81,7 +81,7 @@ pub(super) fn operations() -> Vec<Operation> {
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct OpenAccount {
-    /// The client whose account it is. Leave it out for a new client.
+    /// The client whose account it is, who must exist. Leave it out for a new client.
     #[schema(value_type = Option<Uuid>)]
     client: Option<ClientId>,
     /// What the account holds: a network and a currency on it.
@@ -104,6 +104,15 @@ impl Application {
             let reason = "this credential is limited to some clients: name one of them in `client`";
             Refusal::new(Rule::RoleMissing, reason).into()
         })?;
+        // Otherwise a typing error would make a new client, whose deposits nobody looks for.
+        if let Some(client) = request.client
+            && !self.bus().read(|state| {
+                state.account_holders.contains_key(&client)
+                    || state.clients.standing(client).is_some()
+            })
+        {
+            return Err(Failure::NotFound { what: "client", id: client.to_string() });
+        }
         let client = request.client.unwrap_or_else(|| ClientId(Uuid::now_v7()));
         let asset = request.asset;
         // A client has one account in a token, which the first deposit opens if nobody did before.
@@ -366,6 +375,7 @@ impl Application {
             destination: channel.with,
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: account,
             fee_cap: channel.fee_cap,
         };

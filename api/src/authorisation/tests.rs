@@ -274,6 +274,7 @@ fn a_credential_for_one_client_reaches_few_operations() {
         "read-accounts",
         "read-deposits",
         "read-me",
+        "read-postings",
         "read-transfer",
         "read-transfers",
         "report-signing",

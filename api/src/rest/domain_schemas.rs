@@ -13,7 +13,7 @@ mod tests {
 
     use serde::{Serialize, de::DeserializeOwned};
     use serde_json::{Map, Value, json};
-    use strongroom_domain::{Token, approval_key, charter, clients, key, policy, price};
+    use strongroom_domain::{Token, approval_key, charter, clients, key, policy, price, proposal};
 
     static SCHEMAS: LazyLock<Map<String, Value>> =
         LazyLock::new(|| serde_json::from_str(include_str!("domain_schemas.json")).unwrap());
@@ -163,6 +163,7 @@ mod tests {
         compare::<policy::RuleVerdict>("RuleVerdict");
         compare::<policy::Quorum>("Quorum");
         compare::<policy::Valuation>("Valuation");
+        compare::<proposal::Booking>("ProposedBooking");
         compare::<price::Quoted>("SignedPrice");
         compare::<clients::ClientStatus>("ClientStatus");
         compare::<approval_key::Evidence>("ApprovalEvidence");

@@ -10,6 +10,10 @@ use crate::application::columns;
 /// schema or operation comes first. `answer` is an answer that isn't JSON. Texts are written as
 /// they are, everything else as JSON.
 static EXAMPLES: &[(&str, &str)] = &[
+    ("AccountStatement.closing", "50000000"),
+    ("AccountStatement.from", "2026-01-01"),
+    ("AccountStatement.opening", "0"),
+    ("AccountStatement.to", "2026-01-31"),
     ("AnswerApproval.key", PUBLIC_KEY),
     ("Alarm.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("Comparison.subject", "litecoin-regtest"),
@@ -53,6 +57,9 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("Webhook.origin", "https://erp.example.com"),
     ("WebhookMessage.state", "delivered"),
     ("abandon", "{}"),
+    ("account_statement.answer", "position,number,account,asset,time,received,paid,fee,…"),
+    ("account_statement.from", "2026-01-01"),
+    ("account_statement.to", "2026-01-31"),
     ("action", "Start the signer again."),
     ("body", r#"{"type":"transfer.confirmed","timestamp":"2026-01-31T12:00:00Z","data":{}}"#),
     ("can_receive", "20000000"),
@@ -117,6 +124,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("person", ID),
     ("place", "1"),
     ("places", "[1, 3]"),
+    ("posting_receipt.answer", "c2sp.org/tlog-proof@v1\n…"),
     ("psbt", "cHNidP8BAHECAAAAAQ=="),
     ("readyz.answer", "ready\n"),
     ("reason", "signer-2 doesn't answer"),
@@ -199,6 +207,8 @@ fn add_kinds_of_proposals(document: &mut Value) {
     let kinds = examples.into_iter().map(|(kind, example)| {
         let question = if kind == "policy-change" {
             json!({ "$ref": "#/components/schemas/PolicyDocument", "examples": [example] })
+        } else if kind == "book" {
+            json!({ "$ref": "#/components/schemas/ProposedBooking", "examples": [example] })
         } else {
             json!({ "type": "object", "examples": [example] })
         };

@@ -10,6 +10,7 @@ mod examples;
 mod generators;
 pub mod limits;
 mod log;
+mod negotiation;
 pub mod operations;
 mod problem;
 mod reports;
@@ -21,6 +22,7 @@ pub use body::Id;
 pub(crate) use body::{bytes, json};
 pub use document::document;
 pub use limits::RateLimits;
+pub use negotiation::tag_and_compress;
 pub use problem::{Problem, ProblemDocument, Problems};
 pub use reports::{Next, encoded, read_query};
 
@@ -33,6 +35,7 @@ use axum::{Router, extract::FromRef};
 use utoipa::openapi::OpenApi;
 use utoipa_axum::{router::OpenApiRouter, routes};
 
+use self::reports::statements;
 use crate::{application::Application, config::Limits, sign_in::SignIn};
 
 /// An address on which the server listens. A section of the web pages can have one of its own.
@@ -120,6 +123,8 @@ fn documented() -> OpenApiRouter<Shared> {
         .routes(routes!(log::receipt))
         .routes(routes!(log::transaction_receipts))
         .routes(routes!(log::witness_policy))
+        .routes(routes!(statements::account_statement))
+        .routes(routes!(statements::posting_receipt))
         .routes(routes!(system::resend_webhook_message))
         .routes(routes!(controls::controls))
         .routes(routes!(document::openapi))

@@ -137,6 +137,14 @@ static OTHERS: &[Other] = &[
     // Reports, and the pages that show them.
     ("read-accounts", READER.of_one_client(), &[("GET", "/clients")]),
     ("read-account", READER.of_one_client(), &[("GET", "/clients/{id}")]),
+    (
+        "read-postings",
+        READER.of_one_client(),
+        &[
+            ("GET", "/api/v1/accounts/{id}/statement"),
+            ("GET", "/api/v1/postings/{position}/receipt"),
+        ],
+    ),
     ("read-wallets", READER, &[("GET", "/wallets")]),
     ("read-wallet", READER, &[("GET", "/wallets/{id}")]),
     ("read-deposits", READER.of_one_client(), &[("GET", "/deposits")]),

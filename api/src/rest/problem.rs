@@ -29,9 +29,13 @@ pub struct ProblemDocument {
     /// The rule that forbids the request, if one does.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub rule: Option<String>,
-    /// If the policy forbids a transfer: the id under which the refusal was recorded.
+    /// If the policy forbids a transfer: the id under which the refusal was recorded. With the rule `id-taken`: the
+    /// transfer that has used the reference.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub transaction: Option<String>,
+    /// With the rule `id-taken`: the proposal that has used the booking's reference.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub proposal: Option<String>,
 }
 
 /// Answers that every route can give in addition to its own.
@@ -87,6 +91,7 @@ impl ProblemDocument {
             detail: detail.to_string(),
             rule: None,
             transaction: None,
+            proposal: None,
         }
     }
 
@@ -117,6 +122,9 @@ impl ProblemDocument {
             Failure::RefusedAndRecorded { refusal, transfer } => {
                 let refused = Self::refused(refusal, failure);
                 Self { transaction: Some(transfer.to_string()), ..refused }
+            }
+            Failure::AlreadyProposed { refusal, proposal } => {
+                Self { proposal: Some(proposal.to_string()), ..Self::refused(refusal, failure) }
             }
             Failure::Address(_) => Self::by_rule("address-invalid", failure),
             Failure::KeyReused => Self::by_rule("idempotency-key-reused", failure),

@@ -32,6 +32,9 @@ pub struct WebhookConfig {
     /// The events to send, such as `transfer.confirmed`, or `transfer.*` for all of a kind. Default: all.
     #[serde(default)]
     pub events: Vec<String>,
+    /// With this, messages also contain the event's fields, with amounts, addresses and people's ids. Default: no.
+    #[serde(default)]
+    pub payload: bool,
     /// Whether the URL can be in a private network. Default: no.
     #[serde(default)]
     pub allow_private: bool,
@@ -145,6 +148,10 @@ impl Endpoint {
     /// Empty: all.
     pub fn events(&self) -> &[String] {
         &self.config.events
+    }
+
+    pub(super) const fn wants_payload(&self) -> bool {
+        self.config.payload
     }
 
     pub fn wants(&self, kind: &str) -> bool {

@@ -164,8 +164,9 @@ impl Job for OutboxWriter {
         let events: Vec<_> =
             events.filter(|recorded_event| endpoint.wants(recorded_event.event.kind())).collect();
         let proposed = self.proposed_transfers(&events).await?;
-        let message =
-            |recorded_event: &RecordedEvent<'_>| NewMessage::about(log, recorded_event, &proposed);
+        let message = |recorded_event: &RecordedEvent<'_>| {
+            NewMessage::about(log, recorded_event, &proposed, endpoint.wants_payload())
+        };
         let messages: Vec<_> = events.iter().map(message).collect();
         let lanes: BTreeSet<_> = messages.iter().map(|message| message.lane.clone()).collect();
         // After a crash here, the same entries are read again, because the cursor moves with the messages.

@@ -1,9 +1,12 @@
-//! The messages to webhooks: what happened, when, and ids. Whoever may know more asks the API.
+//! The messages to webhooks: what happened, when, and ids. A webhook can also ask for the event's fields.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Map, Value, json};
-use strongroom_domain::{Event, ProposalId, RecordedEvent, Stream, Timestamp, TransferId};
+use strongroom_domain::{
+    Event, ProposalId, RecordedEvent, Stream, Timestamp, TransferId,
+    account::{AccountEvent, Cause},
+};
 use uuid::Uuid;
 
 /// The fields of events that contain ids, but not of people. Only texts count, so an attempt's number isn't an id.
@@ -48,12 +51,9 @@ pub struct Announcement {
 }
 
 /// The ids in an event's fields.
-fn ids(event: &Event) -> Map<String, Value> {
-    // Every event is an object.
-    let fields = event.encode().and_then(|fields| serde_json::from_slice(&fields));
-    let fields: Map<String, Value> = fields.unwrap_or_default();
-    let is_id = |name: &str, value: &Value| IDS.contains(&name) && value.is_string();
-    fields.into_iter().filter(|(name, value)| is_id(name, value)).collect()
+fn ids(fields: &Map<String, Value>) -> Map<String, Value> {
+    let id = |name: &str| Some((name.to_owned(), json!(fields.get(name)?.as_str()?)));
+    IDS.into_iter().filter_map(id).collect()
 }
 
 impl NewMessage {
@@ -62,10 +62,14 @@ impl NewMessage {
         log: Uuid,
         recorded_event: &RecordedEvent<'_>,
         proposed: &BTreeMap<ProposalId, TransferId>,
+        with_payload: bool,
     ) -> Self {
         let RecordedEvent { head, time, number, stream, event } = *recorded_event;
         let position = head.position.get();
-        let mut ids = ids(event);
+        // Every event is an object.
+        let fields = event.encode().and_then(|fields| serde_json::from_slice(&fields));
+        let fields: Map<String, Value> = fields.unwrap_or_default();
+        let mut ids = ids(&fields);
         if let Some((kind, id)) = stream.to_string().split_once('-') {
             ids.insert(kind.to_owned(), id.into());
         }
@@ -79,11 +83,22 @@ impl NewMessage {
         let lane = transfer.as_ref().and_then(Value::as_str);
         let lane = lane.map_or_else(|| stream.to_string(), |id| format!("transfer-{id}"));
         ids.extend(transfer.map(|id| ("transaction".to_owned(), id)));
-        let body = json!({
-            "type": event.kind(),
-            "timestamp": time.to_string(),
-            "data": { "position": position, "ids": ids },
-        });
+        // This id doesn't choose the lane, so that an account's postings keep their order.
+        if let Event::Account(AccountEvent::Posted(posted)) = event {
+            match &posted.cause {
+                Cause::Deposit(id) => ids.insert("deposit".to_owned(), json!(id)),
+                Cause::Transfer(id) => ids.insert("transaction".to_owned(), json!(id)),
+                Cause::Booking { proposal, .. } => {
+                    ids.insert("proposal".to_owned(), json!(proposal))
+                }
+            };
+        }
+        let data = if with_payload {
+            json!({ "position": position, "ids": ids, "payload": fields })
+        } else {
+            json!({ "position": position, "ids": ids })
+        };
+        let body = json!({ "type": event.kind(), "timestamp": time.to_string(), "data": data });
         Self {
             id: format!("msg_{}_{position}_{number}", log.simple()),
             kind: event.kind().to_owned(),

@@ -1,6 +1,6 @@
-//! Tells other systems what happens (Standard Webhooks). Messages contain ids and times, but no amounts
-//! and no people. One job writes a message for each event of the log into the outbox, a file, and another job sends
-//! them. So a receiver that is unavailable delays nothing else.
+//! Tells other systems what happens (Standard Webhooks). Messages contain ids and times. They contain amounts and people
+//! only if a webhook asks for payloads. One job writes a message for each event of the log into the outbox, a file, and
+//! another job sends them. So a receiver that is unavailable delays nothing else.
 
 mod delivery;
 mod endpoint;

@@ -95,6 +95,7 @@ impl Scene {
             url: format!("http://{}/hook", self.address),
             secret_file: self.folder.path().join("secret"),
             events: Vec::new(),
+            payload: false,
             allow_private: true,
             after: None,
             attempts: 3,
@@ -438,4 +439,25 @@ fn a_secret_is_one_or_two_lines_of_enough_bytes() {
     let signed =
         secrets.sign("msg_p5jXN8AQM9LWM0D4loKWxJek", 1_614_265_330, r#"{"test": 2432232314}"#);
     assert_eq!(signed, "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE=");
+}
+
+/// The domain's tests compare the golden files with the events.
+#[test]
+fn the_documented_events_and_their_fields_exist() {
+    let read = |path: &str| {
+        std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).expect(path)
+    };
+    let document = read("docs/integrate/webhooks.md");
+    let (_, table) = document.split_once("| event | fields | meaning |\n|---|---|---|\n").unwrap();
+    for row in table.lines().take_while(|line| line.starts_with('|')) {
+        let cells: Vec<_> = row.split('|').collect();
+        let names = |column: usize| cells[column].split('`').skip(1).step_by(2);
+        for event in names(1) {
+            let golden = read(&format!("domain/tests/golden/{event}.json"));
+            let example: serde_json::Value = serde_json::from_str(&golden).unwrap();
+            for field in names(2) {
+                assert!(example.get(field).is_some(), "{event} has no field {field}");
+            }
+        }
+    }
 }

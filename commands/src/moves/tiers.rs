@@ -183,6 +183,7 @@ fn request_refill(
         destination: destination.clone(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: limits.account,
         fee_cap: limits.cap,
     };

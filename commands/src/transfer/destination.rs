@@ -1,19 +1,39 @@
-//! Asks a node whether a payment would succeed. A payment may run a contract's code, either the payee's or the token's,
-//! which can need more gas, or reject the payment after it has cost its fee. Signers trust none of these answers.
+//! Asks a node whether a payment would succeed, and what it would cost. A payment may run a contract's code, either the
+//! payee's or the token's, which can need more gas, or reject the payment after it has cost its fee. Signers trust none
+//! of these answers.
 
 use super::plan::build_first_attempt;
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
 use std::time::Duration;
-use strongroom_chains::{Context, Estimate, Payer, Payment, PlanError, family, key_address};
+use strongroom_chains::{
+    Context, Estimate, Payer, Payment, PlanError, family, key_address, least_payment,
+};
 use strongroom_domain::{
-    Address, AddressPath, Command, Event, Intent, Network, Refusal, Rule, State, WalletId, decide,
-    transfer::{TransferEvent, TransferRequest},
+    Address, AddressPath, Amount, Command, Event, Intent, Network, PersonId, Refusal, Rule, State,
+    Timestamp, WalletId, decide, judge,
+    policy::{Demand, PolicyRule},
+    transfer::{Requested, TransferEvent, TransferRequest},
+    wallet::Funds,
 };
 use strongroom_node_clients::NodeError;
 use tokio::time::timeout;
 
 /// Somebody who asks for a payment waits for the node's answer, at most this long.
 const NODE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The default fee cap is so many times the estimate, because fees can rise until the payment is in a block.
+const FEE_CAP_FACTOR: u128 = 3;
+/// A quarter of the policy's limit counts as enough for a payment whose fee is uncertain.
+const AMPLE_DIVISOR: u128 = 4;
+
+/// The fee of a payment that isn't requested yet.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum FeeEstimate {
+    /// The most that the transaction would cost if it were planned now.
+    Planned(Amount),
+    /// The reason why nobody can tell.
+    Unknown(String),
+}
 
 /// Returns whether a payment goes to a contract, which its approvers read.
 pub async fn pays_contract(nodes: &ChainNodes, intent: &Intent) -> Result<bool, CommandError> {
@@ -28,9 +48,9 @@ pub async fn pays_contract(nodes: &ChainNodes, intent: &Intent) -> Result<bool, 
     has_code.map_err(|error| unavailable(error.to_string()))
 }
 
-/// Refuses a payment that its network would not take now. It is planned as after its approval. `request` is the
-/// command that asks for it. If the ledger or the policy refuses that, their own refusal counts, because the log
-/// records it.
+/// Refuses a payment that its network would not take now, and otherwise returns its fee. It is planned as after its
+/// approval. `request` is the command that asks for it. If the ledger or the policy refuses that, their own refusal
+/// counts, because the log records it.
 ///
 /// A payment is accepted while the node can't be asked: people need longer to approve it than a node to restart, and
 /// it is planned again before any signer hears of it.
@@ -38,36 +58,141 @@ pub async fn check_payment(
     bus: &Bus,
     nodes: &ChainNodes,
     request: &Command,
-) -> Result<(), Refusal> {
+) -> Result<FeeEstimate, Refusal> {
     let now = bus.now();
-    let Ok(events) = bus.read(|state| decide(state, request.clone(), now)) else { return Ok(()) };
+    let events = bus.read(|state| decide(state, request.clone(), now)).unwrap_or_default();
     let transfer = events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         requested.decision.allowed().is_ok().then(|| TransferRequest::requested(requested, now))
     });
-    let Some(transfer) = transfer else { return Ok(()) };
-    let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, &transfer)).await;
-    let timed_out = |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned()));
-    let plan_error = match planned.unwrap_or_else(timed_out) {
-        Ok(plan_error) => plan_error,
-        Err(error) => {
-            tracing::warn!(%error, "a payment is accepted, although nobody knows whether it would succeed");
-            None
-        }
-    };
-    plan_error.and_then(refusal).map_or(Ok(()), Err)
+    match transfer {
+        Some(transfer) => estimate_fee(bus, nodes, &transfer).await,
+        None => Ok(FeeEstimate::Unknown("the transfer would be refused".to_owned())),
+    }
 }
 
-/// Returns why the payment can't be planned now.
+/// Returns the fee cap for a payment whose maker names none: three times the estimate, or without one all that the policy
+/// allows. It is lowered to what the account and the wallet have. The intent's own cap is ignored.
+pub async fn default_fee_cap(
+    bus: &Bus,
+    nodes: &ChainNodes,
+    intent: &Intent,
+    maker: PersonId,
+) -> Amount {
+    // The request is refused with this cap too, and its refusal says what is really wrong.
+    let smallest = Amount::new(1);
+    let now = bus.now();
+    let Some(mut transfer) = bus.read(|state| with_highest_cap(state, intent, maker, now)) else {
+        return smallest;
+    };
+    let highest = transfer.intent.fee_cap;
+    // Planners demand that the wallet has the whole cap, although the fee is usually far lower.
+    let in_wallet = bus
+        .read(|state| funds(state, intent).map(|funds| funds.total(intent.network.native_asset())));
+    let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
+    transfer.intent.fee_cap = left_in_wallet.map_or(highest, |left| left.min(highest));
+    let available =
+        bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.claim().ok()?.available()));
+    let left_in_account = available.and_then(|available| left_for_fee(intent, available));
+    let left = left_in_wallet.into_iter().chain(left_in_account).min();
+    let ample = Amount::new(highest.units() / AMPLE_DIVISOR);
+    let (needed, wanted) = match estimate_fee(bus, nodes, &transfer).await {
+        Ok(FeeEstimate::Planned(fee)) => {
+            let multiple = Amount::new(fee.units().saturating_mul(FEE_CAP_FACTOR));
+            // Other payments can take the UTXOs of this estimate first, and then it needs many small ones.
+            let has_utxos =
+                bus.read(|state| funds(state, intent).is_some_and(|funds| funds.coins().is_ok()));
+            (fee, if has_utxos { multiple.max(ample) } else { multiple })
+        }
+        Ok(FeeEstimate::Unknown(_)) | Err(_) => (ample, highest),
+    };
+    // With less than it needs, the payment would be stuck. It is better that it is refused for the lack of money.
+    let affordable = left.map_or(wanted, |left| left.max(needed));
+    wanted.min(affordable).min(highest).max(smallest)
+}
+
+/// Returns the payment with the highest fee cap that it can have. `None` if it is refused with any cap.
+fn with_highest_cap(
+    state: &State,
+    intent: &Intent,
+    maker: PersonId,
+    now: Timestamp,
+) -> Option<TransferRequest> {
+    let policy = &state.charter.in_force().ok()?.policy;
+    let client = state.accounts.get(&intent.account)?.claim().ok()?.client;
+    let decision = judge(state, policy, intent, (maker, client, now, None)).ok()?;
+    let applies =
+        |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
+    let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
+        let Demand::FeeCap(limit) = &rule.demand else { return None };
+        Some(limit.most)
+    });
+    let mut fee_cap = limits.min()?;
+    if intent.includes_fee {
+        // Enough must arrive even if the network takes the whole cap.
+        let least = least_payment(intent.network, intent.asset, &intent.destination).ok()?;
+        fee_cap = fee_cap.min(intent.amount.checked_sub(least.max(Amount::new(1)))?);
+    }
+    let requested = Requested {
+        intent: Intent { fee_cap, ..intent.clone() },
+        maker,
+        proposal: None,
+        client,
+        refills: None,
+        decision,
+        cleared_until: None,
+    };
+    Some(TransferRequest::requested(&requested, now))
+}
+
+fn funds<'a>(state: &'a State, intent: &Intent) -> Option<&'a Funds> {
+    Some(&state.wallets.get(&intent.wallet)?.holding().ok()?.funds)
+}
+
+/// Returns what the payment leaves of a balance in native coins. `None` if the amount includes the fee, or is more than
+/// the balance.
+fn left_for_fee(intent: &Intent, balance: Amount) -> Option<Amount> {
+    let paid = if intent.asset.is_native() { intent.amount } else { Amount::ZERO };
+    balance.checked_sub(paid).filter(|_| !intent.includes_fee)
+}
+
+/// Plans the payment. Refuses it if it can't be planned, and waiting wouldn't help.
+async fn estimate_fee(
+    bus: &Bus,
+    nodes: &ChainNodes,
+    transfer: &TransferRequest,
+) -> Result<FeeEstimate, Refusal> {
+    let planned = timeout(NODE_TIMEOUT, try_plan(bus, nodes, transfer)).await;
+    let timed_out = |_| Err(StepError::Unavailable("the node doesn't respond in time".to_owned()));
+    let reason = match planned.unwrap_or_else(timed_out) {
+        // An order to our own node offers the whole cap.
+        Ok(Ok(_)) if transfer.intent.network.has_own_node() => {
+            "the fee depends on the route, which the node finds only when it pays".to_owned()
+        }
+        Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
+        Ok(Err(plan_error)) => match refusal(plan_error) {
+            Some(refusal) => return Err(refusal),
+            None => "the wallet's funds aren't free at the moment".to_owned(),
+        },
+        Err(error) => {
+            tracing::warn!(%error, "nobody knows whether a payment would succeed");
+            "the network's node can't be asked, or the wallet's key can't be used".to_owned()
+        }
+    };
+    Ok(FeeEstimate::Unknown(reason))
+}
+
+/// Returns the payment's fee, or why it can't be planned now.
 async fn try_plan(
     bus: &Bus,
     nodes: &ChainNodes,
     transfer: &TransferRequest,
-) -> Result<Option<PlanError>, StepError> {
+) -> Result<Result<Amount, PlanError>, StepError> {
     let quote = nodes.quote(transfer.intent.network()).await?;
     let estimate = estimate(bus, nodes, transfer).await?;
     let payer = bus.read(|state| Payer::of(state, transfer))?;
-    Ok(build_first_attempt(nodes, &payer, transfer, &estimate, &quote).await.err())
+    let planned = build_first_attempt(nodes, &payer, transfer, &estimate, &quote).await;
+    Ok(planned.map(|(planned, _)| planned.fee))
 }
 
 /// Tells the caller what to change. `None` if the payment may succeed once people have approved it.
@@ -84,7 +209,9 @@ fn refusal(plan_error: PlanError) -> Option<Refusal> {
         }
         PlanError::AboveFeeCap(reason) => (
             Rule::FeeCap,
-            format!("the network takes more now, so name a higher fee cap: {reason}"),
+            format!(
+                "the network takes more now, so name a higher fee cap if the policy allows one, or wait: {reason}"
+            ),
         ),
         PlanError::TooLarge(reason) => {
             (Rule::AmountInvalid, format!("{reason}: pay in several smaller transfers"))

@@ -29,7 +29,7 @@ mod watch;
 
 pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
 pub(crate) use destination::estimate;
-pub use destination::{check_payment, pays_contract};
+pub use destination::{FeeEstimate, check_payment, default_fee_cap, pays_contract};
 pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure};
 
 use self::{

@@ -179,7 +179,7 @@ impl Transfers {
                 (would_fail(reason), Role::Initiator, action)
             }
             PlanError::AboveFeeCap(reason) if is_payment => {
-                (reason, Role::Initiator, "propose a higher fee cap")
+                (reason, Role::Initiator, "propose a higher fee cap, or cancel the transfer")
             }
             // No other transfer can bring gas for the same deposit.
             PlanError::WouldFail(reason)

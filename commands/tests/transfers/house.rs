@@ -200,6 +200,7 @@ impl House {
             destination: self.payees[&desk.network].clone(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: desk.account,
             fee_cap: Amount::new(fee_cap),
         }

@@ -24,11 +24,13 @@
 //!
 //! - [`Arguments`]: all commands.
 //! - [`charter_spec`]: reads the charter with which a log begins.
+//! - [`follow()`]: approves what the accounting system has ordered.
 //! - [`policy_file`]: reads and writes policies as text.
 //! - [`rehearsal`]: tries a policy on past requests.
 
 mod charter;
 pub mod charter_spec;
+mod follow;
 mod ledger;
 mod log;
 mod policy;
@@ -40,6 +42,7 @@ mod resumption;
 mod token;
 
 pub use charter::{CharterCommand, Draft, FoundInstitution, Sign};
+pub use follow::follow;
 pub use ledger::LedgerCommand;
 pub use log::{LogArguments, StateArguments};
 pub use policy::PolicyCommand;
@@ -176,11 +179,14 @@ impl Command {
             Self::Difference(difference) => difference.run(say),
             Self::Reserves(reserves) => reserves.run(say),
             Self::Report(report) => report.run(say),
-            Self::Price(price) => price.run(say),
+            Self::Price(price) => {
+                tracing();
+                price.run(say)
+            }
             Self::Policy(policy) => policy.run(say),
             Self::Approve(approve) => {
                 tracing();
-                approve.run(say)
+                if approve.follow { wait_for(follow(&approve)) } else { approve.run(say) }
             }
             Self::Compliance(compliance) => compliance.run(say),
             Self::Observe(observe) => observe.run(),

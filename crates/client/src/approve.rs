@@ -7,12 +7,9 @@ use std::io::{BufRead as _, stdin};
 use anyhow::{Context as _, Result, anyhow, bail};
 use clap::Args;
 use serde_json::{Value, json};
-use sha2::{Digest as _, Sha256};
-use strongroom_domain::{PersonId, ProposalId, policy::is_hidden};
+use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
 
-use crate::{
-    KeyArguments, OpenApprovalKey, Say, ServerArguments, ServerClient, follow::Follower, wait_for,
-};
+use crate::{KeyArguments, OpenApprovalKey, Say, ServerArguments, ServerClient, wait_for};
 
 #[derive(Args)]
 pub struct Approve {
@@ -30,10 +27,11 @@ pub struct Approve {
     /// Don't ask for confirmation. Only for scripts: read the statement before you sign.
     #[arg(long)]
     pub yes: bool,
-    /// For programs: answer every transfer that waits for this approver, until the command is stopped.
+    /// For programs: approve the payouts and bookings that your accounting system has ordered, until the command is
+    /// stopped.
     #[arg(long, requires = "ask", conflicts_with_all = ["proposal", "decline", "yes"])]
     pub follow: bool,
-    /// The URL of your accounting system, which decides about each transfer: https://…, or http://… on this
+    /// The URL under which your accounting system returns each order by its reference: https://…, or http://… on this
     /// machine.
     #[arg(long, requires = "follow")]
     pub ask: Option<String>,
@@ -44,68 +42,78 @@ impl Approve {
         wait_for(self.answer(say))
     }
 
+    /// Answers one proposal. `--follow` is in `strongroom_cli`, because it reads orders with the API's types.
     pub async fn answer(&self, say: &mut Say<'_>) -> Result<()> {
         let server = self.at.open()?;
-        let Some(proposal) = self.proposal else {
-            let url = self.ask.as_deref().unwrap_or_default();
-            return Follower::open(server, self.key.open()?, url).await?.run().await;
-        };
-        let answer = Answer { server: &server, proposal, decline: self.decline };
-        let statement = answer.statement().await?;
-        say.text(&format!("{statement}\n"))?;
+        let proposal = self.proposal.context("the proposal's id is missing")?;
+        let answer = if self.decline { Answer::Decline } else { Answer::Approve };
+        let statement = CheckedStatement::read(&server, proposal, answer).await?;
+        say.text(&format!("{}\n", statement.text))?;
         if !self.yes {
-            say.text(&format!("Type `{}` to sign this text: ", answer.word()))?;
+            say.text(&format!("Type `{}` to sign this text: ", word(answer)))?;
             let mut line = String::new();
             stdin().lock().read_line(&mut line).context("can't read standard input")?;
-            if line.trim() != answer.word() {
-                bail!("not signed: expected the word `{}`", answer.word());
+            if line.trim() != word(answer) {
+                bail!("not signed: expected the word `{}`", word(answer));
             }
         }
-        say.json(&answer.sign(&statement, &self.key.open()?).await?)
+        say.json(&statement.send_signed(&server, &self.key.open()?).await?)
     }
 }
 
-/// What the caller answers to a proposal.
-pub(super) struct Answer<'a> {
-    pub(super) server: &'a ServerClient,
-    pub(super) proposal: ProposalId,
-    pub(super) decline: bool,
+const fn word(answer: Answer) -> &'static str {
+    match answer {
+        Answer::Approve => "approve",
+        Answer::Decline => "decline",
+    }
 }
 
-impl Answer<'_> {
-    const fn word(&self) -> &'static str {
-        if self.decline { "decline" } else { "approve" }
-    }
+/// A text from the server that gives this answer to this proposal. Its signature can't count for anything else.
+pub struct CheckedStatement {
+    proposal: ProposalId,
+    answer: Answer,
+    text: String,
+}
 
-    /// Reads the text to sign, and checks that it gives this answer.
-    pub(super) async fn statement(&self) -> Result<String> {
-        let path = format!("/approvals/{}?answer={}", self.proposal, self.word());
-        let response = self.server.get(&path).await?;
+impl CheckedStatement {
+    pub async fn read(server: &ServerClient, proposal: ProposalId, answer: Answer) -> Result<Self> {
+        let response =
+            server.get(&format!("/approvals/{proposal}?answer={}", word(answer))).await?;
         let field = |name: &str| response.get(name).and_then(Value::as_str);
-        let malformed =
-            || not_signed("the server sent neither a statement nor a proposal".to_owned());
-        let Some(statement) = field("statement") else {
+        let malformed = || not_signed("the server sent neither a statement nor a proposal");
+        let Some(text) = field("statement") else {
             return Err(nothing_to_sign(&response).unwrap_or_else(malformed));
         };
         let approver = field("approver").and_then(|id| id.parse().ok()).ok_or_else(malformed)?;
-        check(statement, self.proposal, approver, self.decline)?;
-        Ok(statement.to_owned())
+        check(text, proposal, approver, answer == Answer::Decline)?;
+        Ok(Self { proposal, answer, text: text.to_owned() })
     }
 
-    /// Signs a text that [`Self::statement`] returned, and sends the answer.
-    pub(super) async fn sign(&self, statement: &str, key: &OpenApprovalKey) -> Result<Value> {
-        let signature = key.sign(statement)?;
+    /// The only proposal that the text names.
+    pub const fn proposal(&self) -> ProposalId {
+        self.proposal
+    }
+
+    /// The entry that opened the proposal, as the text's last line names it. No label or reference can be in that line.
+    pub fn opened_at(&self) -> Result<Head> {
+        let last_line = self.text.lines().next_back().unwrap_or_default();
+        let entry = last_line.strip_prefix("Opened at:    entry ");
+        let head = entry.and_then(|entry| entry.replace(" with hash ", ":").parse().ok());
+        head.ok_or_else(|| {
+            not_signed("the text doesn't end with the entry that opened the proposal")
+        })
+    }
+
+    /// Signs exactly this text, and sends the answer.
+    pub async fn send_signed(self, server: &ServerClient, key: &OpenApprovalKey) -> Result<Value> {
         let body = json!({
-            "answer": self.word(),
+            "answer": word(self.answer),
             "key": key.public().public(),
-            "signature": signature,
+            "signature": key.sign(&self.text)?,
         });
-        // If the response is lost and the command is repeated, a P-256 key makes another signature. The
-        // server then says that this approver has already answered.
-        let idempotency_key = hex::encode(Sha256::digest(signature.as_slice()));
-        self.server
-            .post_once(&format!("/approvals/{}", self.proposal), &idempotency_key, &body)
-            .await
+        // Each attempt has a new idempotency key, because the server stores refusals, and a booking that is refused now
+        // may be possible later. An answer counts only once anyway.
+        server.post(&format!("/approvals/{}", self.proposal), &body).await
     }
 }
 
@@ -154,13 +162,13 @@ fn check(text: &str, proposal: ProposalId, approver: PersonId, decline: bool) ->
     }
 }
 
-pub(crate) fn not_signed(reason: impl Display) -> anyhow::Error {
+fn not_signed(reason: impl Display) -> anyhow::Error {
     anyhow!("not signed: {reason}")
 }
 
 #[cfg(test)]
 mod tests {
-    use super::check;
+    use super::{Answer, CheckedStatement, check};
 
     const ID: &str = "0193a5b0-0000-7000-8000-000000000001";
 
@@ -188,5 +196,19 @@ mod tests {
             assert!(!fits(&text("APPROVE", ID, ID).replace("PAY", hidden)), "{hidden:?}");
         }
         assert!(check(&text("DECLINE", ID, ID), proposal, person, true).is_ok());
+    }
+
+    #[test]
+    fn only_the_last_line_names_the_entry() {
+        let hash = "07".repeat(32);
+        let line = |position: u64| format!("Opened at:    entry {position} with hash {hash}\n");
+        let opened_at = |text: String| {
+            let proposal = ID.parse().unwrap();
+            let statement = CheckedStatement { proposal, answer: Answer::Approve, text };
+            statement.opened_at().ok().map(|head| head.to_string())
+        };
+        assert_eq!(opened_at(line(1) + &line(2)), Some(format!("2:{hash}")));
+        assert_eq!(opened_at(line(1) + "Log: x\n"), None);
+        assert_eq!(opened_at(format!("Known as: {}", line(1))), None);
     }
 }

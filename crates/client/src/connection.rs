@@ -26,17 +26,36 @@ pub struct ServerClient {
     token: SecretText,
 }
 
+/// The longest answer of the server, which may be stolen. A page of the log's largest entries is shorter.
+const MAX_ANSWER_BYTES: usize = 256 << 20;
+
+/// Creates a client that uses no proxy and follows no redirect, because others would get its secrets, and could answer.
+pub fn direct_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
+    let builder = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
+    // Some sources of prices refuse requests without a user agent.
+    builder.timeout(timeout).user_agent("strongroom").build()
+}
+
+/// Reads a response's body. `None` if it is longer than `max_bytes`. Errors don't contain the URL, which may be secret.
+pub async fn read_body(
+    mut response: reqwest::Response,
+    max_bytes: usize,
+) -> reqwest::Result<Option<Vec<u8>>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(reqwest::Error::without_url)? {
+        body.extend_from_slice(&chunk);
+        if body.len() > max_bytes {
+            return Ok(None);
+        }
+    }
+    Ok(Some(body))
+}
+
 impl ServerArguments {
     pub fn open(&self) -> Result<ServerClient> {
         let token = read_secret_text(&self.token_file)?;
         let server = self.server.trim_end_matches('/').to_owned();
-        // Proxies and redirects would get the token, so none are used.
-        let client = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(Duration::from_mins(1))
-            .build()
-            .map_err(|error| failed(&server, &error))?;
+        let client = direct_client(Duration::from_mins(1))?;
         Ok(ServerClient { client, server, token })
     }
 }
@@ -49,18 +68,8 @@ impl ServerClient {
 
     /// Sends a new idempotency key, so a repeated command takes effect again.
     pub async fn post(&self, path: &str, body: &Value) -> Result<Value> {
-        self.post_once(path, &Uuid::now_v7().to_string(), body).await
-    }
-
-    /// Takes effect once, however often it is sent with the same idempotency key.
-    pub async fn post_once(
-        &self,
-        path: &str,
-        idempotency_key: &str,
-        body: &Value,
-    ) -> Result<Value> {
         let request = self.client.post(format!("{}/api/v1{path}", self.server));
-        self.send(request.header("idempotency-key", idempotency_key).json(body)).await
+        self.send(request.header("idempotency-key", Uuid::now_v7().to_string()).json(body)).await
     }
 
     /// Like [`Self::get`], for a response that isn't JSON.
@@ -88,7 +97,10 @@ impl ServerClient {
         let response =
             request.bearer_auth(self.token.expose()).send().await.map_err(failed_request)?;
         let status = response.status();
-        Ok((status, response.text().await.map_err(failed_request)?))
+        let body = read_body(response, MAX_ANSWER_BYTES).await.map_err(failed_request)?;
+        let body =
+            body.ok_or_else(|| anyhow!("the server {}: its answer has no end", self.server))?;
+        Ok((status, String::from_utf8_lossy(&body).into_owned()))
     }
 
     fn refused(&self, status: reqwest::StatusCode, text: &str) -> anyhow::Error {

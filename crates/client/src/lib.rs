@@ -27,11 +27,11 @@ pub mod approval_key;
 mod approve;
 mod connection;
 mod cosigners;
-mod follow;
 mod key;
 mod label;
 mod lightning;
 mod price;
+mod price_feed;
 mod reserves;
 mod shares;
 mod terminal;
@@ -39,8 +39,8 @@ pub mod token_key;
 mod visit;
 mod wallet;
 
-pub use approve::Approve;
-pub use connection::{ServerArguments, ServerClient};
+pub use approve::{Approve, CheckedStatement};
+pub use connection::{ServerArguments, ServerClient, direct_client, read_body};
 pub use cosigners::{
     KeyProofCommand, ProofExport, ProofImport, PsbtCommand, PsbtExport, PsbtImport,
     WalletDescriptor,
@@ -49,6 +49,7 @@ pub use key::{KeyArguments, KeyCommand, KeyNew, OpenApprovalKey};
 pub use label::{LabelCommand, parse_label};
 pub use lightning::LightningCommand;
 pub use price::{DifferenceCommand, PriceCommand, PriceSign};
+pub use price_feed::PriceFollow;
 pub use reserves::ReservesRequest;
 pub use shares::{KeyAdd, KeyRefresh, KeyReplace, SignerCommand};
 pub use terminal::{Say, cant_read, cant_write, read_file, read_json, wait_for};

@@ -12,12 +12,14 @@ use strongroom_domain::{
     statement,
 };
 
-use crate::{KeyArguments, Say, ServerArguments, shares::post};
+use crate::{KeyArguments, OpenApprovalKey, PriceFollow, Say, ServerArguments, shares::post};
 
 #[derive(Subcommand)]
 pub enum PriceCommand {
     /// Sign a price. Prints a line for the file that the server reads.
     Sign(PriceSign),
+    /// Read prices from sources of JSON at intervals, sign them, and write the file that the server reads.
+    Follow(PriceFollow),
 }
 
 #[derive(Args)]
@@ -47,6 +49,7 @@ impl PriceCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Sign(sign) => sign.run(say),
+            Self::Follow(follow) => follow.run(),
         }
     }
 }
@@ -59,11 +62,16 @@ impl PriceSign {
             minor_units: self.minor_units,
             at: self.at.unwrap_or_else(|| SystemTime::now().into()),
         };
-        let signature = self.key.open()?.sign(&statement::price(&quote))?;
-        let Quote { asset, reference, minor_units, at } = quote;
-        let line = serde_json::to_string(&Quoted { asset, reference, minor_units, at, signature })?;
-        say.text(&format!("{line}\n"))
+        say.text(&signed_line(quote, &self.key.open()?)?)
     }
+}
+
+/// Signs a price, and returns it as a line of the file that the server reads.
+pub(super) fn signed_line(quote: Quote, key: &OpenApprovalKey) -> Result<String> {
+    let signature = key.sign(&statement::price(&quote))?;
+    let Quote { asset, reference, minor_units, at } = quote;
+    let line = serde_json::to_string(&Quoted { asset, reference, minor_units, at, signature })?;
+    Ok(format!("{line}\n"))
 }
 
 #[derive(Subcommand)]

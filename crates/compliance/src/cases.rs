@@ -208,6 +208,7 @@ impl Cases<'_> {
             kind: Kind::Document,
             at: self.now,
             file: Some(file.clone()),
+            machine: None,
         };
         let document = self.store.add(client, &Record { head, content }, self.now)?;
         self.record(client, id, CaseEvent::Attached { file, document })

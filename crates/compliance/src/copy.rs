@@ -135,14 +135,24 @@ impl CopyStorage for LogCopy {
     }
 }
 
-/// The ids in a text, such as those of an event or of a stream.
+/// The ids in a text, such as those of an event or of a stream. Those in a reference don't count, because the reference
+/// of one client's posting can name another client.
 fn ids(text: &str) -> impl Iterator<Item = Uuid> {
     let is_part = |sign: char| sign.is_ascii_hexdigit() || sign == '-';
+    let parts = text.split(r#""reference":"#).enumerate();
+    let parts = parts.map(|(number, part)| if number == 0 { part } else { after_string(part) });
     // A stream's id follows its kind, so only the end of a word counts: `transfer-0199…`.
-    text.split(move |sign| !is_part(sign)).filter_map(|word| {
+    parts.flat_map(move |part| part.split(move |sign| !is_part(sign))).filter_map(|word| {
         let start = word.len().checked_sub(ID_CHARACTERS)?;
         word.get(start..)?.parse().ok()
     })
+}
+
+/// Skips the JSON string with which the text begins.
+fn after_string(text: &str) -> &str {
+    let mut strings = serde_json::Deserializer::from_str(text).into_iter::<String>();
+    strings.next();
+    text.get(strings.byte_offset()..).unwrap_or(text)
 }
 
 /// The length of a UUID as text.
@@ -198,7 +208,7 @@ fn hide_others(
     Ok(is_about_client.then(|| format!("[{}]", shown.join(",")).into_bytes()))
 }
 
-/// Whether an event can name several clients, as a policy or an observation does.
+/// Returns `true` if an event can name several clients, as a policy, a booking or an observation does.
 fn can_name_many_clients(event: &Event) -> bool {
     let Event::Proposal(ProposalEvent::Opened(opened)) = event else {
         return matches!(
@@ -206,7 +216,7 @@ fn can_name_many_clients(event: &Event) -> bool {
             Event::Charter(_) | Event::Reconciliation(ReconciliationEvent::Observed(_))
         );
     };
-    matches!(&opened.subject, Subject::PolicyChange(_) | Subject::People(_))
+    matches!(&opened.subject, Subject::PolicyChange(_) | Subject::People(_) | Subject::Book(_))
         || matches!(&opened.subject, Subject::SetClientStatus(SetClientStatus { clients, .. }) if clients.len() > 1)
 }
 
@@ -240,6 +250,14 @@ mod tests {
             assert_eq!(ids(&text).collect::<Vec<_>>(), [id.parse::<Uuid>().unwrap()], "{text}");
         }
         assert_eq!(ids(r#"{"sha256":"9f2c","text":"é"}"#).count(), 0);
+    }
+
+    #[test]
+    fn ids_in_references_are_ignored() {
+        let id = Uuid::from_u128(1);
+        let other = Uuid::from_u128(2);
+        let text = format!(r#"{{"reference":"\"reference\": to {other}","account":"{id}"}}"#);
+        assert_eq!(ids(&text).collect::<Vec<_>>(), [id]);
     }
 
     #[test]

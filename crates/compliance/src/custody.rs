@@ -39,7 +39,7 @@ use strongroom_job_worker::{Log, StepError, Wake};
 use strongroom_node_clients::ReadState;
 use strongroom_replay::Finding;
 use strongroom_verified_log::{
-    AskError, Client, Follower, Identity, Sign, VerifiedLog, unreadable,
+    AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog, unreadable,
 };
 use tokio::{
     sync::{broadcast, watch},
@@ -163,6 +163,28 @@ impl Custody {
     /// Reads the state after the newest entry that was verified.
     pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.0.log.read(read)
+    }
+
+    /// Waits until the state meets a condition.
+    pub(crate) async fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync) {
+        let mut streams = self.0.streams.subscribe();
+        while !self.read(&condition) {
+            // Being late is no error here.
+            drop(streams.recv().await);
+        }
+    }
+
+    /// Waits until the copy has every entry that the custody server has now. The caller must limit the time.
+    pub(crate) async fn refresh(&self) -> Result<(), AskError> {
+        loop {
+            let before = self.read(|state| state.head.position.get());
+            let missing = self.0.client.entries(before, 0).await?.len();
+            let newest = before.saturating_add(missing as u64);
+            self.until(|state| state.head.position.get() >= newest).await;
+            if missing < PAGE {
+                return Ok(());
+            }
+        }
     }
 
     /// Returns the answer that this server may give after a check: it waits for people if the payment is in the sample
@@ -336,9 +358,7 @@ impl Custody {
 
     /// Sends a request. Returns once the entry is in the log here, so that the next step sees it.
     async fn record(&self, path: &str, body: &Value) -> Result<(), StepError> {
-        let mut streams = self.0.streams.subscribe();
-        let newest = || self.read(|state| state.head.position.get());
-        let before = newest();
+        let before = self.read(|state| state.head.position.get());
         let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
         let response = response.map_err(|error| match error {
             AskError::Unavailable(reason) => StepError::Unavailable(reason),
@@ -346,12 +366,7 @@ impl Custody {
         })?;
         // There is no position if the log has this already. That counts as an error below, so that the job pauses.
         let position = response.get("position").and_then(Value::as_u64).unwrap_or_default();
-        let is_here = async {
-            while newest() < position {
-                // Being late is no error here.
-                drop(streams.recv().await);
-            }
-        };
+        let is_here = self.until(|state| state.head.position.get() >= position);
         // Otherwise a server that hides entries would let jobs repeat their steps without a pause.
         if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {
             let reason = "the custody server doesn't show the entry that it should have added";

@@ -1,14 +1,15 @@
-//! The journal: who read personal data, and each record that was added to a case. Each day it is sealed in the log, so
-//! nobody can change it later unnoticed. The log shows nothing else, not even whether anything happened.
+//! The journal: who read personal data, which machine sent some, and each record that was added to a case. Each day it
+//! is sealed in the log, so nobody can change it later unnoticed. The log shows nothing else, not even whether anything
+//! happened.
 
 use crate::{
-    private::{Day, Kind, Record, Store, StoreError},
+    private::{Kind, Record, Store, StoreError},
     travel::Ids,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    ClientId, Digest, PersonId, State, SubjectId, Timestamp, subjects::Purpose,
+    ClientId, Date, Digest, PersonId, State, SubjectId, Timestamp, subjects::Purpose,
 };
 use uuid::Uuid;
 
@@ -21,6 +22,8 @@ const NOBODY: ClientId = ClientId(Uuid::nil());
 pub enum Noted {
     /// Somebody read a subject's data, or a single record.
     Read { person: PersonId, what: String, purpose: Purpose },
+    /// A machine of the charter sent who a client or a payee is.
+    Stored { machine: PersonId, subject: SubjectId, purpose: Purpose },
     /// This record was added to a case.
     Case(Digest),
     /// The day is over.
@@ -29,7 +32,7 @@ pub enum Noted {
 
 /// Adds to the journal.
 pub fn note(store: &Store, ids: &Ids, noted: &Noted, now: Timestamp) -> Result<(), StoreError> {
-    note_on(store, ids, Day::of(now), noted, now)
+    note_on(store, ids, Date::of(now), noted, now)
 }
 
 /// Notes whose names somebody reads in messages or in a list of payments.
@@ -51,7 +54,7 @@ pub fn note_names(
 fn note_on(
     store: &Store,
     ids: &Ids,
-    day: Day,
+    day: Date,
     noted: &Noted,
     now: Timestamp,
 ) -> Result<(), StoreError> {
@@ -60,7 +63,7 @@ fn note_on(
 }
 
 /// Hashes the root of the day before with everything that was noted on a day.
-fn day_root(store: &Store, ids: &Ids, day: Day, before: Digest) -> Result<Digest, StoreError> {
+fn day_root(store: &Store, ids: &Ids, day: Date, before: Digest) -> Result<Digest, StoreError> {
     let records = store.records(ids.journal(day), Purpose::Case)?;
     let mut hashes: Vec<_> = records.into_iter().map(|(commitment, _)| commitment.0).collect();
     hashes.sort_unstable();
@@ -73,7 +76,7 @@ fn day_root(store: &Store, ids: &Ids, day: Day, before: Digest) -> Result<Digest
 pub(crate) fn end(
     store: &Store,
     ids: &Ids,
-    day: Day,
+    day: Date,
     before: Digest,
     now: Timestamp,
 ) -> Result<Digest, StoreError> {
@@ -90,9 +93,9 @@ pub(crate) fn end(
 /// Compares the whole journal with the log. Returns the number of days.
 pub fn check(store: &Store, ids: &Ids, state: &State) -> Result<u64, StoreError> {
     let Some((first, last, sealed)) = state.subjects.sealed() else { return Ok(0) };
-    let last = Day::of(last);
+    let last = Date::of(last);
     // The log says when a day ended, which is when the next one began.
-    let mut day = Day::of(first).minus(1);
+    let mut day = Date::of(first).minus(1);
     let mut days = 0_u64;
     let mut computed = Digest::default();
     while day < last {
@@ -127,7 +130,7 @@ pub(crate) mod tests {
     fn a_day_without_entries_looks_like_any_other() {
         let folder = tempfile::tempdir().unwrap();
         let (store, ids, now) = store(folder.path());
-        let first = Day::of(now);
+        let first = Date::of(now);
         let before = Digest::default();
         let empty = end(&store, &ids, first, before, now).unwrap();
         assert_ne!(empty, Digest::of(&before.0), "everybody could compute it");

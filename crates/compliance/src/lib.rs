@@ -36,6 +36,7 @@
 //! - [`Lists`]: reads sanctions lists. It is a job of the [worker](strongroom_job_worker), like all
 //!   that this server does by itself.
 //! - [`private::Store`]: personal data, and how it is erased.
+//! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
 //! - [`travel`]: exchanges personal data with other institutions.
 //! - [`observer`]: compares the log with chain nodes, and signs what is true.
@@ -48,6 +49,7 @@ pub mod cases;
 mod command;
 mod copy;
 mod custody;
+mod intake;
 pub mod journal;
 mod lists;
 mod names;
@@ -63,8 +65,9 @@ mod upkeep;
 pub use command::{ComplianceCommand, ObserveCommand};
 pub use copy::entries_of;
 pub use custody::{Custody, Settings, read_copy};
+pub use intake::Intake;
 pub use lists::{ImportError, Lists, import};
-pub use names::{Match, NameIndex, NameWatch, compare_names, compare_next, people};
+pub use names::{Match, NameIndex, NameItem, NameWatch, compare_names, compare_next, people};
 pub use reviews::{for_officers, open_payments};
 pub use strongroom_verified_log::VerifiedLog;
 pub use upkeep::{PersonalDataJob, backup_was_tested, kept_until, request_erasure};

@@ -11,6 +11,7 @@ use crate::{
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, fs,
+    io::ErrorKind,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -64,7 +65,7 @@ pub struct Match {
     pub listed: String,
 }
 
-fn rules(state: &State) -> Option<&ComplianceRules> {
+pub(crate) fn rules(state: &State) -> Option<&ComplianceRules> {
     state.charter.in_force().ok()?.policy.compliance.as_ref()
 }
 
@@ -286,9 +287,13 @@ impl NameWatch {
             self.admit(client).await?;
         }
         // Last, so that a crash repeats all of this instead of leaving it out.
-        let removed = fs::remove_file(self.folder.join(NEW_NAMES_FOLDER).join(subject.to_string()));
-        removed.map_err(|error| StepError::Failed(error.to_string()))?;
-        Ok(Next::Done)
+        match fs::remove_file(self.folder.join(NEW_NAMES_FOLDER).join(subject.to_string())) {
+            // The file is gone if a request woke the job after it had found the name by itself.
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(StepError::Failed(error.to_string()))
+            }
+            Ok(()) | Err(_) => Ok(Next::Done),
+        }
     }
 
     /// Gives a new client the lowest class, if the policy lets this server do so.
@@ -445,7 +450,14 @@ mod tests {
         let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
         let named = Record::json(subject, purpose, Kind::Person, now, &person).unwrap();
         store.add(client, &named, now).unwrap();
-        let head = RecordHead { subject, purpose, kind: Kind::Document, at: now, file: None };
+        let head = RecordHead {
+            subject,
+            purpose,
+            kind: Kind::Document,
+            at: now,
+            file: None,
+            machine: None,
+        };
         let passport = Record { head, content: vec![0; 100] };
         let passport = store.add(client, &passport, now).unwrap().to_string();
         // From now on, reading it is an error.

@@ -3,7 +3,7 @@
 
 use crate::{
     Custody, journal,
-    private::{Day, GENERAL, Hold, Kind, Store, StoreError},
+    private::{GENERAL, Hold, Kind, Store, StoreError},
     travel::Ids,
 };
 use std::{
@@ -14,7 +14,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    ClientId, Digest, State, SubjectId, Timestamp,
+    ClientId, Date, Digest, State, SubjectId, Timestamp,
     charter::{Role, Signed},
     clients::ClientStatus,
     policy::{KeepYears, Label},
@@ -67,7 +67,7 @@ impl fmt::Display for Task {
 }
 
 /// Lets the running server know that a backup was restored as a test, with all records. `day` names its table key.
-pub fn backup_was_tested(folder: &Path, day: Day) -> Result<(), StoreError> {
+pub fn backup_was_tested(folder: &Path, day: Date) -> Result<(), StoreError> {
     let written =
         write_durably(&folder.join(TESTED_BACKUP), day.to_string().as_bytes(), Existing::Replace);
     written.map_err(|error| StoreError::Unavailable(error.to_string()))
@@ -122,11 +122,11 @@ fn purposes_due(
 
 /// Whether people must be reminded to restore a backup as a test. `tested` is the day of the newest key under which one
 /// was read.
-fn is_backup_test_due(subjects: &Subjects, tested: Option<Day>, today: Day) -> bool {
+fn is_backup_test_due(subjects: &Subjects, tested: Option<Date>, today: Date) -> bool {
     // Without a token or Vault no key is ever destroyed. Then all backups can be opened, and nobody must be reminded.
     let can_be_unreadable = subjects.oldest_backup() > Timestamp::EPOCH;
     // The server seals its journal from its first day on.
-    let first_day = subjects.sealed().map_or(today, |(first, ..)| Day::of(first));
+    let first_day = subjects.sealed().map_or(today, |(first, ..)| Date::of(first));
     can_be_unreadable && tested.unwrap_or(first_day).plus(REMINDER_DAYS) <= today
 }
 
@@ -158,8 +158,9 @@ impl PersonalDataJob {
             return Ok(Next::Continue);
         }
         let tested = fs::read_to_string(self.folder.join(TESTED_BACKUP)).ok();
-        let tested = tested.map(|day| day.trim().parse::<Day>()).transpose()?;
-        let recorded_day = Day::of(self.custody.read(|state| state.subjects.oldest_backup()));
+        let tested =
+            tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
+        let recorded_day = Date::of(self.custody.read(|state| state.subjects.oldest_backup()));
         if let Some(day) =
             self.run_blocking(move |store| store.destroy_old(tested, recorded_day, now)).await?
         {
@@ -172,7 +173,7 @@ impl PersonalDataJob {
             return Ok(Next::Continue);
         }
         let wait = Wait::new("the next change of keys").until(now.plus_seconds(DAY_S));
-        let today = Day::of(now);
+        let today = Date::of(now);
         let is_due = self.custody.read(|state| is_backup_test_due(&state.subjects, tested, today));
         Ok(Next::Wait(if is_due {
             let action = "restore a backup of personal data as a test: `strongroom compliance data \
@@ -295,8 +296,8 @@ impl PersonalDataJob {
     async fn journal(&self) -> Result<Next, StepError> {
         let now = self.custody.now();
         let (day, previous_root) = match self.custody.read(|state| state.subjects.sealed()) {
-            Some((_, until, root)) => (Day::of(until), root),
-            None => (Day::of(now).minus(1), Digest::default()),
+            Some((_, until, root)) => (Date::of(until), root),
+            None => (Date::of(now).minus(1), Digest::default()),
         };
         let until = day.plus(1).start();
         if until > now {
@@ -394,7 +395,7 @@ mod tests {
     /// With a token or Vault, the log says on the first day already that older backups can't be opened.
     #[test]
     fn the_first_backup_test_is_due_after_three_weeks() {
-        let first_day = Day::of("2026-12-20T12:00:00.000000Z".parse().unwrap());
+        let first_day = Date::of("2026-12-20T12:00:00.000000Z".parse().unwrap());
         let at = first_day.start();
         let signed = Signed { machine: PersonId(Uuid::nil()), at, signature: Bytes(Vec::new()) };
         let mut subjects = Subjects::default();

@@ -14,7 +14,9 @@ use std::time::Duration;
 
 use cqrs_es::{DomainEvent as _, Query};
 use strongroom_cqrs_es::LedgerEvent;
-use strongroom_cqrs_es::domain::account::{HoldPosted, JournalEntry, Opened, Posted, Purpose};
+use strongroom_cqrs_es::domain::account::{
+    Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
+};
 use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, Recorded, Stream};
 use strongroom_cqrs_es::store::conformance::append_payloads;
 use strongroom_cqrs_es::store::{AppendLog, MemoryLog, SqliteLog};
@@ -50,7 +52,7 @@ fn credited(account: &str, units: u128) -> (Stream, Event) {
     let custody = LedgerAccount::Custody(ANY.parse().unwrap());
     let entries = vec![entry(custody, client, units, Purpose::Deposit)];
     let asset = Network::LITECOIN_REGTEST.native_asset();
-    happened(account, Posted { deposit: ANY.parse().unwrap(), asset, entries })
+    happened(account, Posted { cause: Cause::Deposit(ANY.parse().unwrap()), asset, entries })
 }
 
 fn paid(account: &str, units: u128) -> (Stream, Event) {

@@ -51,6 +51,8 @@ struct Proposal<'a> {
     title: String,
     /// `None` if it isn't about a withdrawal.
     pays: Option<ProposedPayment>,
+    /// The reference of a booking.
+    reference: Option<&'a str>,
     agreed: String,
     /// The time left, or how it ended.
     state: Markup,
@@ -101,6 +103,7 @@ pub(super) fn proposals(context: &PageContext, rows: &[&Row]) -> Option<Markup> 
         id: row.text("proposal"),
         title: title(row.text("kind")),
         pays: ProposedPayment::read(context, row),
+        reference: row.get("subject").pointer("/book/reference").and_then(Value::as_str),
         agreed: agreed(row),
         state: match row.text("state") {
             "open" => time_left(row.text("expires_at"), context.now),
@@ -172,7 +175,11 @@ fn adds_key(proposal: &Row, person: &str) -> bool {
 }
 
 fn title(kind: &str) -> String {
-    if kind == "transfer" { "Withdrawal".to_owned() } else { words(kind) }
+    match kind {
+        "transfer" => "Withdrawal".to_owned(),
+        "book" => "Booking".to_owned(),
+        _ => words(kind),
+    }
 }
 
 /// Says how many people agreed, such as `1 of 2 agreed.`

@@ -66,6 +66,8 @@ struct Preview {
     rules: Option<Markup>,
     amount: Markup,
     destination: Markup,
+    /// The estimate, if there is one.
+    fee: Option<Markup>,
     fee_cap: Markup,
     /// The request, in JSON.
     body: String,
@@ -146,13 +148,16 @@ async fn preview_withdrawal(
         })
     };
     let amount = parse_amount(&form.amount, asset)?;
-    let fee_cap = parse_amount(&form.fee_cap, fee_asset)?;
+    let fee_cap = Some(form.fee_cap.trim()).filter(|text| !text.is_empty());
+    let fee_cap = fee_cap.map(|text| parse_amount(text, fee_asset)).transpose()?;
     let destination = form.destination.trim();
-    let body = json!({
-        "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "fee_cap": fee_cap,
-    });
-    let request: RequestTransaction = serde_json::from_value(body.clone())
+    let body = |fee_cap: Option<Amount>| {
+        json!({
+            "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
+            "destination": destination, "fee_cap": fee_cap,
+        })
+    };
+    let request: RequestTransaction = serde_json::from_value(body(fee_cap))
         .map_err(|error| Failure::Malformed(error.to_string()))?;
     let answer = context.application.preview_transfer(&context.caller, request).await?;
     let decision = answer.decision.unwrap_or_default();
@@ -166,8 +171,10 @@ async fn preview_withdrawal(
         rules: rules(&decision),
         amount: full_amount(&context.tokens, amount, asset),
         destination: address(destination),
-        fee_cap: full_amount(&context.tokens, fee_cap, fee_asset),
-        body: body.to_string(),
+        fee: answer.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
+        fee_cap: full_amount(&context.tokens, answer.fee_cap, fee_asset),
+        // The request names the cap that the person has read, even if fees change meanwhile.
+        body: body(Some(answer.fee_cap)).to_string(),
         key: form.key.clone(),
     })
 }

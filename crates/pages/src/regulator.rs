@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{application::views::People, failure::Failure, rest::Problem};
-use strongroom_domain::{Timestamp, charter::Role};
+use strongroom_domain::{Timestamp, charter::Role, policy::Requirement};
 use strongroom_projections::{Filter, POLICIES, RESERVES, evidence::Log};
 
 use crate::{
@@ -46,6 +46,8 @@ struct Policy {
     since: Markup,
     /// The entries by which policies came into force in the period.
     changes: Vec<Markup>,
+    /// The approvals that a booking needs, such as `2 of programs`. Empty if nobody can book.
+    bookings: String,
 }
 
 /// Who signed the newest checkpoint.
@@ -107,7 +109,10 @@ async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failur
             changes.push(context.entry(row.position()));
         }
     }
+    let bookings = newest.read::<strongroom_domain::policy::Policy>("policy")?.bookings;
+    let bookings: Vec<_> = bookings.iter().map(Requirement::to_string).collect();
     Ok(Policy {
+        bookings: bookings.join(" and "),
         version: newest.get("version").as_u64().unwrap_or_default(),
         since: full_time(newest.read("in_force_since")?),
         changes,

@@ -68,8 +68,9 @@ impl<'a> Line<'a> {
             && ["+ ", "- ", "! ", "becomes: "].iter().any(|prefix| text.starts_with(prefix))
     }
 
+    /// A booking has such lines too, but with an amount and its unit.
     fn is_address(&self) -> bool {
-        self.name == "To"
+        self.name == "To" && !self.value.contains(' ')
     }
 
     fn shown(&self) -> MaybeSafe<String> {
@@ -91,6 +92,8 @@ const PAYMENT: &[&str] = &[
     "Known as",
     "On",
     "Of client",
+    "Reference",
+    "Ordered on",
     "Fee at most",
 ];
 /// Lines about unusual facts.
@@ -208,6 +211,14 @@ mod tests {
         let (shown, folded) = page.split_once("Everything else").unwrap();
         assert!(shown.contains("0xfake") && shown.contains("Aurora"), "{shown}");
         assert!(folded.contains("From wallet"), "{folded}");
+    }
+
+    #[test]
+    fn a_bookings_amounts_are_not_shown_as_addresses() {
+        let text =
+            "1\n\n3\n4\n\nBOOK          from 1 accounts to 1\nTo:           0.50000000 LTC\n";
+        let page = summary(text).0;
+        assert!(page.contains("0.50000000 LTC"), "{page}");
     }
 
     #[test]

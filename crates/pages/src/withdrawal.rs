@@ -37,6 +37,9 @@ struct Withdrawal<'a> {
     short_destination: Markup,
     to_contract: bool,
     known_as: &'a str,
+    /// The order's number in the accounting system, and its day. Empty if it has none.
+    reference: &'a str,
+    ordered: &'a str,
     client: Option<&'a str>,
     client_name: Markup,
     wallet: &'a str,
@@ -251,7 +254,7 @@ fn withdrawal<'a>(
     let proposal = row.get("proposal").as_str();
     let waits_for_me = |id: &&str| context.to_answer.contains(*id);
     let can_stop = row.text("state") == "approved" && context.caller.roles.contains(&Role::Officer);
-    let is_early = ["checking", "awaiting-approval"].contains(&row.text("state"));
+    let is_early = ["checking", "awaiting-approval", "approved"].contains(&row.text("state"));
     let can_cancel = is_early && row.text("maker") == context.me();
     let entries = list(item, "entries")
         .iter()
@@ -272,6 +275,8 @@ fn withdrawal<'a>(
         short_destination: short_address(row.text("destination")),
         to_contract: row.get("to_contract") == true,
         known_as: row.text("destination_label"),
+        reference: row.text("reference"),
+        ordered: row.text("ordered"),
         client: row.get("client").as_str(),
         client_name: name(row.text("client_label"), row.text("client")),
         wallet: row.text("wallet"),
@@ -288,7 +293,7 @@ fn withdrawal<'a>(
             markup(&Button {
                 path: format!("/api/v1/transactions/{}/cancel", row.text("transaction")),
                 does: "Cancel this withdrawal",
-                done: "Cancelled. Nobody can approve it any more.",
+                done: "Cancelled. It won’t be paid.",
             })
         }),
     })

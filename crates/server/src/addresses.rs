@@ -168,6 +168,8 @@ fn graph(shared: &Shared, limits: &Limits) -> Result<Graph, SchemaError> {
 fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
     let queries = get(graphql::subscribe).post(graphql::query).with_state(graph);
     rest::api()
+        // Not for pages, because they contain the CSRF token.
+        .route_layer(middleware::from_fn(rest::tag_and_compress))
         .merge(strongroom_pages::routes())
         .route("/graphql", queries)
         // The last layer sees a request first.

@@ -2,8 +2,8 @@
 //! balance. Until a transfer is paid or comes to nothing, a hold reserves what it may take.
 
 use crate::{
-    AccountId, Address, Amount, Asset, ClientId, DepositId, PersonId, TransferId, WalletId,
-    event::events,
+    AccountId, Address, Amount, Asset, ClientId, DepositId, PersonId, ProposalId, TransferId,
+    WalletId, event::events, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 
@@ -43,11 +43,21 @@ pub struct Restricted {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Posted {
-    /// The deposit that was credited or taken back. For a payment that a reorganisation undid, the
-    /// id that its transaction would have as a deposit.
-    pub deposit: DepositId,
+    pub cause: Cause,
     pub asset: Asset,
     pub entries: Vec<JournalEntry>,
+}
+
+/// The reason why money moved without a hold.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+pub enum Cause {
+    /// The deposit was credited, or a reorganisation took it back.
+    Deposit(DepositId),
+    /// A reorganisation undid the transfer's payment.
+    Transfer(TransferId),
+    /// A quorum approved a booking between accounts.
+    Booking { proposal: ProposalId, reference: Label },
 }
 
 /// A debit and a credit of the same amount, so that debits equal credits after every event. What our
@@ -77,6 +87,8 @@ pub enum LedgerAccount {
     /// Network fees of a wallet that the institution bears, because no client approved them (an
     /// expense).
     Fees(WalletId),
+    /// The other side of each account's part in a booking. It is zero again after the booking's entry.
+    Clearing,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -85,12 +97,14 @@ pub enum Purpose {
     Deposit,
     /// A reorganisation undid a final deposit or payment.
     Reversal,
-    /// A deposit first covered the client's shortfall.
+    /// A deposit or a booking first covered the client's shortfall.
     ShortfallCovered,
     Payment,
     NetworkFee,
     /// Funds moved to another wallet of ours: a successor, a colder one, or one that is refilled.
     Sweep,
+    /// A trade, a fee, interest or a payment between clients.
+    Booking,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]

@@ -6,8 +6,8 @@
 mod event;
 
 pub use event::{
-    AccountEvent, HoldPlaced, HoldPosted, HoldRaised, HoldVoided, JournalEntry, LedgerAccount,
-    NameRequested, Opened, Posted, Purpose, Restricted,
+    AccountEvent, Cause, HoldPlaced, HoldPosted, HoldRaised, HoldVoided, JournalEntry,
+    LedgerAccount, NameRequested, Opened, Posted, Purpose, Restricted,
 };
 
 use crate::{
@@ -87,6 +87,18 @@ pub enum Command {
         wallet: WalletId,
         amount: Amount,
     },
+    /// Takes the account's part of a booking.
+    BookFrom {
+        account: AccountId,
+        cause: Cause,
+        amount: Amount,
+    },
+    /// Gives the account its part of a booking.
+    BookTo {
+        account: AccountId,
+        cause: Cause,
+        amount: Amount,
+    },
     /// Reserves amount and fee cap for a transfer.
     PlaceHold {
         transfer: TransferId,
@@ -115,8 +127,6 @@ pub enum Command {
     Restore {
         account: AccountId,
         transfer: TransferId,
-        /// The id that the payment's transaction would have as a deposit.
-        deposit: DepositId,
         wallet: WalletId,
         /// Payment and fee together, as far as the hold paid for them.
         amount: Amount,
@@ -212,23 +222,45 @@ impl Claim {
         })
     }
 
-    /// Credits a deposit, which covers the client's shortfall first.
+    /// Credits a deposit or a booking, which covers the client's shortfall first.
     fn credit(
         &self,
         account: AccountId,
-        wallet: WalletId,
+        source: LedgerAccount,
         amount: Amount,
+        purpose: Purpose,
     ) -> Result<Vec<JournalEntry>, Refusal> {
         let covered = amount.min(self.shortfall);
         let rest = amount.checked_sub(covered).ok_or_else(overflow)?;
         self.total.checked_add(rest).ok_or_else(overflow)?;
-        let custody = LedgerAccount::Custody(wallet);
         let shortfall = LedgerAccount::Shortfall(account);
         let client = LedgerAccount::Client(account);
         Ok(journal_entries([
-            (custody, shortfall, covered, Purpose::ShortfallCovered),
-            (custody, client, rest, Purpose::Deposit),
+            (source, shortfall, covered, Purpose::ShortfallCovered),
+            (source, client, rest, purpose),
         ]))
+    }
+
+    fn posted(&self, cause: Cause, entries: Vec<JournalEntry>) -> AccountEvent {
+        Posted { cause, asset: self.asset, entries }.into()
+    }
+
+    /// Refuses to spend more than is available, or anything while the client owes us something. `spending` begins the
+    /// reason.
+    fn check_available(&self, amount: Amount, spending: &str) -> Result<(), Refusal> {
+        if !self.shortfall.is_zero() {
+            let reason = format!(
+                "a reorganisation took back {} that was already spent: cover that first",
+                self.shortfall
+            );
+            return Err(Refusal::new(Rule::AccountShortfall, reason));
+        }
+        if amount > self.available() {
+            let reason =
+                format!("{spending}, but only {} of {} is available", self.available(), self.asset);
+            return Err(Refusal::new(Rule::AccountOverdraw, reason));
+        }
+        Ok(())
     }
 
     /// Takes back a deposit that a reorganisation removed. Nobody can refuse that, so what isn't
@@ -265,21 +297,7 @@ impl Claim {
         if self.holds.contains_key(&transfer) {
             return Err(Refusal::new(Rule::HoldState, "this transfer already has a hold"));
         }
-        if !self.shortfall.is_zero() {
-            let reason = format!(
-                "a reorganisation took back {} that was already spent: cover that first",
-                self.shortfall
-            );
-            return Err(Refusal::new(Rule::AccountShortfall, reason));
-        }
-        if amount > self.available() {
-            let reason = format!(
-                "amount and fee cap are {amount} together, but only {} of {} is available",
-                self.available(),
-                self.asset
-            );
-            return Err(Refusal::new(Rule::AccountOverdraw, reason));
-        }
+        self.check_available(amount, &format!("amount and fee cap are {amount} together"))?;
         Ok(vec![HoldPlaced { transfer, amount }.into()])
     }
 
@@ -337,7 +355,6 @@ impl Claim {
         &self,
         account: AccountId,
         wallet: WalletId,
-        deposit: DepositId,
         hold: HoldPlaced,
         institution_share: Amount,
     ) -> Result<Vec<AccountEvent>, Refusal> {
@@ -348,7 +365,7 @@ impl Claim {
             (custody, client, hold.amount, Purpose::Reversal),
             (custody, LedgerAccount::Fees(wallet), institution_share, Purpose::Reversal),
         ]);
-        Ok(vec![Posted { deposit, asset: self.asset, entries }.into(), hold.into()])
+        Ok(vec![self.posted(Cause::Transfer(hold.transfer), entries), hold.into()])
     }
 
     fn hold(&self, transfer: TransferId) -> Result<Amount, Refusal> {
@@ -367,7 +384,7 @@ impl Claim {
                     restrictions.shortfall = restrictions.shortfall.checked_add(entry.amount)?;
                     Some(())
                 })?,
-                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) => {}
+                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
             match entry.credit {
                 LedgerAccount::Client(_) => self.total = self.total.checked_add(entry.amount)?,
@@ -375,7 +392,7 @@ impl Claim {
                     restrictions.shortfall = restrictions.shortfall.checked_sub(entry.amount)?;
                     Some(())
                 })?,
-                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) => {}
+                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
         }
         Some(())
@@ -411,13 +428,31 @@ impl Aggregate for Account {
             }
             Command::Credit { account, deposit, wallet, amount } => {
                 let claim = self.claim()?;
-                let entries = claim.credit(account, wallet, amount)?;
-                Ok(vec![Posted { deposit, asset: claim.asset, entries }.into()])
+                let entries = claim.credit(
+                    account,
+                    LedgerAccount::Custody(wallet),
+                    amount,
+                    Purpose::Deposit,
+                )?;
+                Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
             }
             Command::Reverse { account, deposit, wallet, amount } => {
                 let claim = self.claim()?;
                 let entries = claim.reverse(account, wallet, amount)?;
-                Ok(vec![Posted { deposit, asset: claim.asset, entries }.into()])
+                Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
+            }
+            Command::BookFrom { account, cause, amount } => {
+                let claim = self.claim()?;
+                claim.check_available(amount, &format!("the booking takes {amount}"))?;
+                let client = LedgerAccount::Client(account);
+                let row = (client, LedgerAccount::Clearing, amount, Purpose::Booking);
+                Ok(vec![claim.posted(cause, journal_entries([row]))])
+            }
+            Command::BookTo { account, cause, amount } => {
+                let claim = self.claim()?;
+                let entries =
+                    claim.credit(account, LedgerAccount::Clearing, amount, Purpose::Booking)?;
+                Ok(vec![claim.posted(cause, entries)])
             }
             Command::PlaceHold { transfer, asset, amount } => {
                 self.claim()?.place_hold(transfer, asset, amount)
@@ -426,9 +461,9 @@ impl Aggregate for Account {
             Command::PostHold { account, transfer, wallet, paid, fee, institution_share } => {
                 self.claim()?.post_hold(account, transfer, wallet, paid, fee, institution_share)
             }
-            Command::Restore { account, transfer, deposit, wallet, amount, institution_share } => {
+            Command::Restore { account, transfer, wallet, amount, institution_share } => {
                 let hold = HoldPlaced { transfer, amount };
-                self.claim()?.restore(account, wallet, deposit, hold, institution_share)
+                self.claim()?.restore(account, wallet, hold, institution_share)
             }
             Command::VoidHold { transfer } => {
                 self.claim()?.hold(transfer)?;

@@ -21,7 +21,7 @@ fn opened() -> AccountEvent {
 }
 
 fn posted(entries: &[(LedgerAccount, LedgerAccount, u128, Purpose)]) -> AccountEvent {
-    Posted { asset: LTC, deposit: DEPOSIT, entries: journal(entries) }.into()
+    Posted { asset: LTC, cause: Cause::Deposit(DEPOSIT), entries: journal(entries) }.into()
 }
 
 fn journal(entries: &[(LedgerAccount, LedgerAccount, u128, Purpose)]) -> Vec<JournalEntry> {
@@ -153,14 +153,14 @@ fn a_payment_that_a_reorganisation_undid_is_held_again() {
     let restore = Command::Restore {
         account: ACCOUNT,
         transfer: transfer(1),
-        deposit: DEPOSIT,
         wallet: WALLET,
         amount,
         institution_share: Amount::ZERO,
     };
-    let after = given::<Account>(history)
-        .when(restore)
-        .then([posted(&[(CUSTODY, CLIENT, 55, Purpose::Reversal)]), held(1, 55)]);
+    let reversal = journal(&[(CUSTODY, CLIENT, 55, Purpose::Reversal)]);
+    let undone = Posted { cause: Cause::Transfer(transfer(1)), asset: LTC, entries: reversal };
+    let after =
+        given::<Account>(history).when(restore).then([AccountEvent::from(undone), held(1, 55)]);
     assert_eq!(after.claim().map(Claim::available), Ok(Amount::ZERO));
     assert_eq!(after.claim().map(Claim::pending), Ok(Amount::new(100)));
 }

@@ -15,7 +15,7 @@ impl CharterInForce {
         self.groups_of(Person::can_approve)
     }
 
-    /// The same without programs, which decide only about transfers.
+    /// The same without programs, which decide only about transfers and bookings.
     pub fn groups_without_programs(&self) -> Groups {
         self.groups_of(|person| person.can_approve() && !person.program)
     }
@@ -89,6 +89,9 @@ impl CharterInForce {
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
             self.check_meetable(&format!("the rule {}", rule.id), true, requirements, &groups)?;
         }
+        if !self.policy.bookings.is_empty() {
+            self.check_meetable("bookings", false, &self.policy.bookings, &groups)?;
+        }
         self.check_programs(&groups)
     }
 
@@ -157,9 +160,11 @@ impl CharterInForce {
             self.check_meetable(what, false, list, &groups)?;
         }
         let approvals = Quorums::resolve(&governance.policy, &groups).approvals();
-        let approvals_by_rule = self.policy.required().map(|(_, requirements)| {
-            requirements.iter().map(|requirement| usize::from(requirement.approvals))
-        });
+        let of_rules = self.policy.required().map(|(_, requirements)| requirements);
+        let approvals_by_rule =
+            of_rules.chain([self.policy.bookings.as_slice()]).map(|requirements| {
+                requirements.iter().map(|requirement| usize::from(requirement.approvals))
+            });
         let strictest: usize = approvals_by_rule.map(Iterator::sum).max().unwrap_or(0);
         if approvals < strictest {
             let reason = format!(

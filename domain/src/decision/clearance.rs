@@ -446,10 +446,11 @@ pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Result<Ev
     end(state, id, transfer::Command::Expire, "it was not cleared in time")
 }
 
-/// Withdraws a transfer before anybody is asked to approve it.
+/// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
+/// because its fee cap is too low. While people are asked, its maker cancels the proposal instead.
 pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Result<Events, Refusal> {
     let (transfer, _) = payment::find_request(state, id)?;
-    if !matches!(transfer, Transfer::Checking(_)) {
+    if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
         return transfer.not_now();
     }
     end(state, id, transfer::Command::Cancel { person }, "its maker took it back")

@@ -57,7 +57,7 @@ fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> Result<
             let reason = format!("the client's account in {asset} has the id {expected_id}");
             return Err(Refusal::new(Rule::AccountState, reason));
         }
-    } else if id.is_derived() {
+    } else if crate::id::is_derived(id.0) {
         // Otherwise it could take the id of an account in a token, and get its deposits as native
         // coins.
         let reason = "ids of UUID version 8 are for accounts in tokens: use a random one";

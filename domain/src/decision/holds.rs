@@ -3,8 +3,7 @@
 
 use super::{Events, custody};
 use crate::{
-    AccountId, Aggregate as _, Amount, DepositId, Intent, Refusal, Rule, State, Stream, Sums,
-    account,
+    AccountId, Aggregate as _, Amount, Intent, Refusal, Rule, State, Stream, Sums, account,
     transfer::{ConfirmedPayment, TransferRequest},
 };
 
@@ -121,7 +120,6 @@ pub(super) fn restore(
     let confirmed = &payment.confirmed;
     let request = &payment.attempts.request;
     let Intent { transfer, wallet, .. } = request.intent;
-    let deposit = DepositId::of(request.intent.network(), &confirmed.transaction);
     for id in request.intent.payers() {
         let hold = payment.holds.get(&id).copied().unwrap_or_default();
         let Split { paid, fee, institution_share } =
@@ -130,14 +128,8 @@ pub(super) fn restore(
             let reason = "payment and fee together pass 2^128 base units";
             Refusal::new(Rule::AmountInvalid, reason)
         })?;
-        let restore = account::Command::Restore {
-            account: id,
-            transfer,
-            deposit,
-            wallet,
-            amount,
-            institution_share,
-        };
+        let restore =
+            account::Command::Restore { account: id, transfer, wallet, amount, institution_share };
         add(state, id, restore, decision)?;
     }
     Ok(())

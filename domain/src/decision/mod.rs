@@ -18,7 +18,7 @@ mod key_change;
 pub(crate) mod labels;
 mod moves;
 pub(crate) mod observers;
-mod own_node;
+pub(crate) mod own_node;
 pub(crate) mod payment;
 mod policy_change;
 mod proposal;
@@ -54,8 +54,8 @@ pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
 
 use crate::{
-    Aggregate as _, Command, Event, PersonId, Refusal, State, Stream, Timestamp, charter,
-    key::KeyRequest, statement::SignedAnswer, transfer::MoveRequested, wallet::Created,
+    Aggregate as _, Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
+    key::KeyRequest, order, statement::SignedAnswer, transfer::MoveRequested, wallet::Created,
 };
 use proposal::NewProposal;
 
@@ -85,6 +85,7 @@ pub fn decide(
     command: Command,
     now: Timestamp,
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
+    order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
     events_of(state, command, now).map(|events| events.0)
 }
@@ -97,6 +98,12 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
     | C::RequestMove(MoveRequested { intent, .. }) = command
     {
         state.closed.check_transfer(intent.transfer, now)?;
+        if matches!(command, C::RequestTransfer { .. }) {
+            order::check_transfer_id(intent)?;
+        } else if intent.reference.is_some() {
+            let reason = "nobody orders moves between our own wallets, so they have no reference";
+            return Err(Refusal::new(Rule::Reference, reason));
+        }
     }
     if let C::RequestTransfer { proposal, .. }
     | C::RequestRefill { proposal, .. }
@@ -105,6 +112,9 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
     | C::Propose { proposal, .. } = command
     {
         state.closed.check_proposal(*proposal, now)?;
+        let expected =
+            if let C::Propose { subject, .. } = command { subject.proposal_id() } else { None };
+        order::check_proposal_id(*proposal, expected)?;
     }
     Ok(())
 }

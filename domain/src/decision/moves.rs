@@ -102,7 +102,7 @@ pub(super) fn request(
     let to = custody::wallet(state, internal.to)?.holding()?;
     check_receiver(state, to)?;
     let transfer = existing_or_new(&state.transfers, &intent.transfer);
-    let events = transfer.decide(transfer::Command::Move(requested.clone()))?;
+    let events = transfer.decide(transfer::Command::Move(requested.clone().into()))?;
     let mut decision = Events::default().with(Stream::Transfer(intent.transfer), events);
     holds::place(state, intent, &intent.fee_alone(), &mut decision)?;
     Ok(decision)

@@ -147,16 +147,38 @@ pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusa
         } else if intent.account == upkeep.account && intent.network != *network {
             // A payment by the node itself isn't checked here, because it takes as much from the
             // node.
-            let available = custody::account(state, upkeep.account)?.claim()?.available();
-            let must_keep = node_balance(state, *network);
             let outgoing = intent.set_aside()?.get(&intent.asset).copied().unwrap_or_default();
-            if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
-                return refuse(format!(
-                    "account {} must keep {must_keep}, because its node has as much",
-                    upkeep.account
-                ));
-            }
+            check_covered(state, *network, upkeep.account, outgoing)?;
         }
+    }
+    Ok(())
+}
+
+/// Checks a booking that takes the money which covers a node of ours.
+pub(crate) fn check_booking(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+) -> Result<(), Refusal> {
+    let upkeeps = state.charter.in_force()?.policy.upkeep.iter();
+    let mut covered =
+        upkeeps.filter(|(_, upkeep)| upkeep.node.is_some() && upkeep.account == account);
+    covered.try_for_each(|(network, _)| check_covered(state, *network, account, amount))
+}
+
+/// Refuses to leave the institution's account with less than its node has.
+fn check_covered(
+    state: &State,
+    network: Network,
+    account: AccountId,
+    outgoing: Amount,
+) -> Result<(), Refusal> {
+    let available = custody::account(state, account)?.claim()?.available();
+    let must_keep = node_balance(state, network);
+    if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
+        return refuse(format!(
+            "account {account} must keep {must_keep}, because its node has as much"
+        ));
     }
     Ok(())
 }

@@ -178,9 +178,12 @@ pub fn can_answer(
     check_current(charter, &answers.opened)
 }
 
-/// Returns the quorums that the policy in force demands for a transfer. `None` if it refuses the
-/// transfer, because then signers say so.
+/// Returns the quorums that the policy in force demands for a transfer or a booking. `None` if it refuses
+/// that, because then signers or the last approval say so.
 fn demanded(state: &State, answers: &Answers) -> Option<Quorums> {
+    if let Subject::Book(_) = &answers.opened.subject {
+        return proposal::booking_quorums(state).ok();
+    }
     let Subject::Transfer(transfer) = &answers.opened.subject else { return None };
     let request = state.transfers.get(&transfer.intent.transfer)?.request()?;
     let decided = judge_again(state, &request.intent, request).ok()?;
@@ -202,16 +205,17 @@ pub fn is_void(state: &State, proposal: &Proposal) -> bool {
     }
 }
 
-/// Refuses answers of programs about anything but transfers.
+/// Refuses answers of programs about anything but transfers and bookings.
 fn check_program(
     charter: &CharterInForce,
     subject: &Subject,
     person: PersonId,
 ) -> Result<(), Refusal> {
-    if matches!(subject, Subject::Transfer(_)) || !charter.is_program(person) {
+    if matches!(subject, Subject::Transfer(_) | Subject::Book(_)) || !charter.is_program(person) {
         return Ok(());
     }
-    let reason = format!("{person} is a program, and programs decide only about transfers");
+    let reason =
+        format!("{person} is a program, and programs decide only about transfers and bookings");
     Err(Refusal::new(Rule::ApproverNotInGroup, reason))
 }
 

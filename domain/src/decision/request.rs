@@ -136,6 +136,9 @@ pub(super) fn transfer_subject(
     let own_at_successor =
         || paid_successor(&state.wallets, intent).map(|_| Label::own_at_successor());
     let own_wallet = refilled_wallet(request).map(Label::own_wallet);
+    // With `any`, every address has a label, so ours must come first.
+    let is_anybody = listed.is_some_and(|destination| destination.address.is_any());
+    let label = if is_anybody { own_at_successor().or(label) } else { label };
     let known_as = own_wallet.or(label).or_else(own_at_successor).ok_or_else(|| {
         Refusal::new(Rule::DestinationAllowlist, "the destination is not on the allowlist")
     })?;
@@ -173,7 +176,10 @@ fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Resul
 /// would answer the second transfer with the proof of the first.
 fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Result<(), Refusal> {
     let Some(request) = &intent.request else {
-        if intent.network.has_own_node() && own_node::is_node(&intent.destination) {
+        if !intent.network.has_own_node() {
+            return Ok(());
+        }
+        if own_node::is_node(&intent.destination) {
             let reason = "a node is paid by an invoice: without one, this would open a channel";
             return Err(Refusal::new(Rule::PaymentRequest, reason));
         }

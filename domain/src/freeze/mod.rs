@@ -128,7 +128,15 @@ impl Freezes {
 
     /// Refuses a payment for this client if a freeze covers it.
     pub fn check(&self, intent: &Intent, client: ClientId) -> Result<(), Refusal> {
-        let scopes = covering_scopes(intent, client);
+        self.check_scopes(&covering_scopes(intent, client))
+    }
+
+    /// Refuses a booking out of this client's accounts if a freeze covers it.
+    pub(crate) fn check_client(&self, client: ClientId) -> Result<(), Refusal> {
+        self.check_scopes(&[FreezeScope::Everything, FreezeScope::Client(client)])
+    }
+
+    fn check_scopes(&self, scopes: &[FreezeScope]) -> Result<(), Refusal> {
         let freeze =
             scopes.iter().find_map(|scope| Some((scope, self.by_scope.get(scope)?.first()?)));
         match freeze {

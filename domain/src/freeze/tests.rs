@@ -27,6 +27,7 @@ fn intent() -> Intent {
         destination: payee(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: AccountId(Uuid::from_u128(2)),
         amount: Amount::new(5),
         fee_cap: Amount::new(1),

@@ -98,6 +98,7 @@ pub(super) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
             max_age_s: 600,
         }),
         reserves_every_s: None,
+        bookings: Vec::new(),
         visits: None,
         compliance: None,
     }
@@ -152,6 +153,7 @@ impl World {
                 destination: address("rltc1qexchange"),
                 request: None,
                 to_contract: false,
+                reference: None,
                 fees_from: AccountId(id(2)),
                 fee_cap: Amount::new(10),
             },

@@ -89,6 +89,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> Verified {
             proposal_lifetime_s: 60,
             prices: None,
             reserves_every_s: None,
+            bookings: Vec::new(),
             visits: None,
             compliance: None,
         },

@@ -68,6 +68,10 @@ fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
     for rule in &policy.rules {
         facts.insert(format!("rule {}", rule.id), describe_rule(&policy.tokens, rule));
     }
+    if !policy.bookings.is_empty() {
+        let fact = format!("need {}, and have no limit", list(&policy.bookings));
+        facts.insert("bookings between accounts".to_owned(), fact);
+    }
     for (network, blocks) in &policy.confirmations {
         facts.insert(format!("final on {network}"), format!("after {blocks} blocks"));
     }

@@ -17,7 +17,7 @@ pub enum Command {
         requested: Box<Requested>,
     },
     /// Moves funds among our own wallets. The caller has checked that this is allowed.
-    Move(MoveRequested),
+    Move(Box<MoveRequested>),
     /// Every check of compliance is clear.
     Clear,
     /// The transfer can never be paid. The caller has checked that.

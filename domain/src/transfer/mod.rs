@@ -24,7 +24,7 @@ pub use event::{
 };
 pub use found::Superseded;
 pub use internal::Move;
-pub use paid::LargestPayments;
+pub use paid::PaidDestinations;
 pub use request::TransferRequest;
 
 use crate::{Aggregate, Corrupt, ProposalId, Refusal, Rule, Timestamp, freeze::check_reason};
@@ -198,7 +198,7 @@ impl Aggregate for Transfer {
         use Command as C;
         match (self, command) {
             (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
-            (Self::Unknown, C::Move(requested)) => Ok(vec![requested.into()]),
+            (Self::Unknown, C::Move(requested)) => Ok(vec![(*requested).into()]),
             (_, C::Request { .. } | C::Move(_)) => {
                 Err(Refusal::new(Rule::IdTaken, "there is a transfer with this id already"))
             }

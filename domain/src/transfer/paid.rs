@@ -1,22 +1,42 @@
 //! Remembers what was paid to each destination, so that approvers can be told what is unusual. No
 //! payment is refused because of it.
 
-use super::TransferRequest;
-use crate::{Address, Amount, Asset, Intent, Network, Timestamp, proposal::Unusual};
+use crate::{
+    Address, Amount, Asset, Digest, Intent, Network, Timestamp, policy::Policy, proposal::Unusual,
+    state::packed,
+};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// For a day after it came onto the allowlist, approvers are told that a destination is new.
 const NEW_DESTINATION_S: u64 = 86_400;
 
-/// The largest confirmed payment, by destination and asset.
+/// The destinations of confirmed payments.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub struct LargestPayments(BTreeMap<Network, BTreeMap<Address, BTreeMap<Asset, Amount>>>);
+pub struct PaidDestinations {
+    /// The largest payment to each destination that the allowlist names, by asset.
+    largest: BTreeMap<Network, BTreeMap<Address, BTreeMap<Asset, Amount>>>,
+    /// The [`fingerprint`] of each other destination, because clients can have millions of addresses.
+    #[serde(deserialize_with = "packed")]
+    unlisted: BTreeSet<u64>,
+}
 
-impl LargestPayments {
-    pub(crate) fn note(&mut self, request: &TransferRequest) {
-        let intent = &request.intent;
-        let destinations = self.0.entry(intent.network()).or_default();
+/// The first 8 bytes of a hash of the destination. A thief could search for an address with a known fingerprint, but a
+/// small payment to their own address would be cheaper, and has the same effect.
+fn fingerprint(intent: &Intent) -> u64 {
+    let parts = [intent.network.name(), intent.destination.as_str()];
+    let digest = Digest::tagged("strongroom/paid/v1", &parts);
+    u64::from_be_bytes(digest.as_bytes().first_chunk().copied().unwrap_or_default())
+}
+
+impl PaidDestinations {
+    pub(crate) fn note(&mut self, intent: &Intent, policy: &Policy) {
+        let listed = policy.listed(intent.network, &intent.destination);
+        if listed.is_none_or(|destination| destination.address.is_any()) {
+            self.unlisted.insert(fingerprint(intent));
+            return;
+        }
+        let destinations = self.largest.entry(intent.network()).or_default();
         let largest_by_asset = destinations.entry(intent.destination.clone()).or_default();
         let largest = largest_by_asset.entry(intent.asset.without_item()).or_default();
         *largest = (*largest).max(intent.amount);
@@ -31,11 +51,14 @@ impl LargestPayments {
         at: Timestamp,
     ) -> Vec<Unusual> {
         let largest_by_asset = self
-            .0
+            .largest
             .get(&intent.network())
             .and_then(|destinations| destinations.get(&intent.destination));
         let mut unusual = Vec::new();
         match largest_by_asset {
+            None if self.unlisted.contains(&fingerprint(intent)) => {
+                unusual.push(Unusual::UnknownAmounts);
+            }
             None => unusual.push(Unusual::FirstPayment),
             Some(largest_by_asset) => {
                 let so_far =

@@ -25,6 +25,7 @@ fn intent() -> Intent {
         destination: "rltc1qexchange".parse().expect("an address"),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: AccountId(Uuid::from_u128(4)),
         fee_cap: Amount::new(10),
     }

@@ -231,6 +231,7 @@ mod tests {
             destination: "somewhere".parse().unwrap(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: AccountId(id),
             fee_cap,
         };

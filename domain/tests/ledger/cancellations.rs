@@ -5,6 +5,7 @@
 
 use crate::{
     book::*,
+    bookings,
     commands::*,
     names::*,
     stuck::{
@@ -153,4 +154,33 @@ fn after_a_cancellation_an_account_pays_out_of_the_same_wallet() {
     book.approve_transfer(3, LTC_WALLET, 1_000);
     pay_from(&mut book, 3, transaction_id(1, 2));
     book.put(from_there(&book)).unwrap();
+}
+
+/// The account that gets it could pay it out of any UTXO.
+#[test]
+fn what_a_cancellation_gave_back_cannot_be_booked() {
+    let mut book = cancelled_payment_of(1_000);
+    bookings::allow(&mut book, "board");
+    // The account has 1 799 200.
+    bookings::refused(&mut book, &bookings::sale("trades", 1_798_201), Rule::Cancellation);
+    bookings::carry_out(&mut book.clone(), &bookings::sale("trades", 1_798_200));
+    book.approve_transfer(2, LTC_WALLET, 1_000);
+    pay_from(&mut book, 2, transaction_id(1, 2));
+    bookings::carry_out(&mut book, &bookings::sale("trades", 1_797_700));
+}
+
+/// The second payment spends another UTXO, so it is valid even if the first one's cancellation is a lie.
+#[test]
+fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
+    let mut book = Book::funded();
+    bookings::allow(&mut book, "board");
+    for n in [1, 2] {
+        book.start_signing(n, LTC_WALLET, 500_000);
+    }
+    book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    book.put(sign(1, 2)).unwrap();
+    book.put(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
+    bookings::refused(&mut book, &bookings::sale("trades", 798_201), Rule::Cancellation);
+    bookings::carry_out(&mut book, &bookings::sale("trades", 798_200));
 }

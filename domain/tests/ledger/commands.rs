@@ -106,6 +106,7 @@ pub(crate) fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
         destination: address(to),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: account,
         fee_cap: Amount::new(1_000),
     }

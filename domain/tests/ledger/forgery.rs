@@ -1,7 +1,7 @@
 //! A hostile server has a whole log, and writes it again with something changed. It can link its
 //! entries as it likes, but it has nobody's key. No reader accepts the result.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{book::*, bookings, commands::*, names::*};
 use serde_json::Value;
 use std::{iter, sync::OnceLock};
 use strongroom_domain::{
@@ -11,13 +11,15 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
-/// A log with a changed policy, with confirmed and failed transfers, and with one under way.
+/// A log with a changed policy and a booking, with confirmed and failed transfers, and with one under way.
 fn history() -> &'static [Recorded] {
     static HISTORY: OnceLock<Vec<Recorded>> = OnceLock::new();
     HISTORY.get_or_init(|| {
         let mut book = Book::funded();
         let proposal = ProposalId(Uuid::from_u128(0x9a));
         crate::policy::enact(&mut book, proposal, |_| ());
+        bookings::allow(&mut book, "board");
+        bookings::carry_out(&mut book, &bookings::sale("trades", 1_000));
         book.put(Command::ResumeLog(book.certificate(1, &[ANN, CAT]))).unwrap();
         for (n, wallet) in [(1, LTC_WALLET), (2, ETH_WALLET)] {
             book.start_signing(n, wallet, 500_000);

@@ -42,12 +42,12 @@ fn deposit(book: &mut Book, height: u64) {
     book.write(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
 }
 
-/// Pays 1 000, for which the network takes 400.
-fn pay(book: &mut Book) {
-    let id = dated(book.now);
-    let transfer = TransferId(id);
-    let proposal = ProposalId(id);
-    book.write(request(book, id, id)).unwrap();
+/// Carries out a payment of 1 000 of the client's ether, for which the network takes 400.
+pub(crate) fn pay(book: &mut Book, intent: Intent) {
+    let transfer = intent.transfer;
+    let proposal = ProposalId(dated(book.now));
+    let expires_at = book.in_an_hour();
+    book.write(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at }).unwrap();
     for person in [ANN, BEN] {
         book.write(book.answer(proposal, person, Answer::Approve)).unwrap();
     }
@@ -76,7 +76,8 @@ fn memory_does_not_grow_with_the_number_of_payments() {
     for n in 1..=2_000 {
         book.wait(43_200);
         deposit(&mut book, 10_000_000 + 1_000 * n);
-        pay(&mut book);
+        let transfer = TransferId(dated(book.now));
+        pay(&mut book, Intent { transfer, ..intent(1, ETH_WALLET, 1_000) });
         if n == 200 || n == 2_000 {
             sizes.push(serde_json::to_vec(&book.state).unwrap().len());
         }

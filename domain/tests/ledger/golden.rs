@@ -151,6 +151,8 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
     let books = vec![
+        crate::bookings::traded(),
+        crate::orders::paid_to_new_address(),
         crate::observers::paid_to_own_address(),
         crate::observers::everything(),
         failed,

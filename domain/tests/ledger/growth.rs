@@ -1,7 +1,10 @@
 //! What every reader of a log must keep of entries that a server can write without a quorum. A
 //! malicious one could send its signers millions. SECURITY.md says what they cost.
 
-use crate::{book::*, commands::*, governance::proposal_id, institution::*, names::*, policy};
+use crate::{
+    book::*, commands::*, forgetting::pay, governance::proposal_id, institution::*, names::*,
+    orders, policy,
+};
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, FreezeId, Intent, KeyId, Network, ProposalId,
     Rule, TransferId,
@@ -95,6 +98,24 @@ fn readers_keep_little_of_what_a_server_can_write_alone() {
     }
     let events: usize = book.history.iter().map(|recorded| recorded.events.len()).sum();
     assert!(events > 20_000, "{events} events");
+}
+
+/// Approvers must be told whether an address was ever paid, so 8 bytes of its hash stay. In JSON they take 21.
+#[test]
+fn a_few_bytes_stay_of_a_payout_to_a_new_address() {
+    let mut book = orders::paying_anybody();
+    // A payout every 12 hours. After 100 days, the sums for limits over time are complete.
+    let mut sizes = Vec::new();
+    for n in 1..=1_000 {
+        book.wait(43_200);
+        let payout = orders::to_new_address(&book, n);
+        pay(&mut book, payout);
+        if n == 200 || n == 1_000 {
+            sizes.push(serde_json::to_vec(&book.state).unwrap().len());
+        }
+    }
+    let each = (sizes[1] - sizes[0]) / 800;
+    assert!(each <= 32, "{each} bytes stay of each payout");
 }
 
 #[test]

@@ -6,6 +6,7 @@
 
 use crate::{
     book::*,
+    bookings,
     commands::*,
     forgetting::forget,
     golden::same_text,
@@ -51,17 +52,21 @@ const CEILING: u128 = 500_000;
 
 /// An account's address in a wallet.
 #[derive(Clone, Copy)]
-struct Receiver {
+struct AccountAddress {
     wallet: WalletId,
     account: AccountId,
     address: &'static str,
 }
 
-const HOUSE_IN_VAULT: Receiver = Receiver { wallet: VAULT, account: HOUSE, address: "bcrt1qhouse" };
-const PAYER_IN_VAULT: Receiver = Receiver { wallet: VAULT, account: PAYER, address: "bcrt1qpayer" };
+const HOUSE_IN_VAULT: AccountAddress =
+    AccountAddress { wallet: VAULT, account: HOUSE, address: "bcrt1qhouse" };
+const PAYER_IN_VAULT: AccountAddress =
+    AccountAddress { wallet: VAULT, account: PAYER, address: "bcrt1qpayer" };
 /// The node's own address. What arrives there is the refill by transfer 1.
-const HOUSE_IN_NODE: Receiver = Receiver { wallet: NODE, account: HOUSE, address: "own" };
-const PAYER_IN_NODE: Receiver = Receiver { wallet: NODE, account: PAYER, address: "payer" };
+const HOUSE_IN_NODE: AccountAddress =
+    AccountAddress { wallet: NODE, account: HOUSE, address: "own" };
+const PAYER_IN_NODE: AccountAddress =
+    AccountAddress { wallet: NODE, account: PAYER, address: "payer" };
 
 /// Accounts and wallets, without addresses. The policy doesn't know the node yet.
 fn unruled() -> Book {
@@ -146,7 +151,12 @@ fn rule_the_node(book: &mut Book) {
 }
 
 /// Records deposit `n`.
-fn arrive(book: &mut Book, n: u8, receiver: Receiver, amount: u128) -> Result<DepositId, Refusal> {
+fn arrive(
+    book: &mut Book,
+    n: u8,
+    receiver: AccountAddress,
+    amount: u128,
+) -> Result<DepositId, Refusal> {
     let wallet = receiver.wallet;
     let account = receiver.account;
     let address = address(receiver.address);
@@ -160,7 +170,7 @@ fn arrive(book: &mut Book, n: u8, receiver: Receiver, amount: u128) -> Result<De
 }
 
 /// Records and credits deposit `n`.
-fn receive(book: &mut Book, n: u8, receiver: Receiver, amount: u128) -> Result<(), Refusal> {
+fn receive(book: &mut Book, n: u8, receiver: AccountAddress, amount: u128) -> Result<(), Refusal> {
     let deposit = arrive(book, n, receiver, amount)?;
     book.put(Command::CreditDeposit { deposit, confirmations: 3 }).map(drop)
 }
@@ -282,6 +292,15 @@ fn the_institution_cannot_take_out_what_covers_its_node() {
     book.refused(too_much, Rule::OwnNode);
     book.put(ask(&book, 2, pays(2, HOUSE, VAULT, EXCHANGE, 598_600))).unwrap();
     book.put(ask(&book, 3, pays(3, PAYER, VAULT, EXCHANGE, 200_000))).unwrap();
+}
+
+#[test]
+fn the_institution_cannot_book_away_what_covers_its_node() {
+    let mut book = refilled();
+    bookings::allow(&mut book, "board");
+    let too_much = bookings::between("interest", HOUSE, PAYER, 599_601);
+    bookings::refused(&mut book, &too_much, Rule::OwnNode);
+    bookings::carry_out(&mut book, &bookings::between("interest", HOUSE, PAYER, 599_600));
 }
 
 /// Each of the two alone would be allowed.

@@ -118,6 +118,7 @@ pub(crate) fn policy() -> Policy {
         proposal_lifetime_s: 86_400,
         prices: None,
         reserves_every_s: None,
+        bookings: Vec::new(),
         visits: None,
         compliance: None,
     }

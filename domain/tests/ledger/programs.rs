@@ -1,8 +1,8 @@
-//! Programs approve transfers up to a limit over time, and decide nothing else. Whoever steals the
+//! Programs approve transfers up to a limit over time, and bookings, and decide nothing else. Whoever steals the
 //! programs' keys could approve anything that programs alone can. So the log refuses policies and
 //! groups by which programs could pay any sum.
 
-use crate::{book::*, governance, names::*, policy};
+use crate::{book::*, bookings, governance, names::*, policy};
 use strongroom_domain::{
     Amount, Command, PersonId, ProposalId, Rule,
     approval_key::ApprovalKey,
@@ -81,7 +81,7 @@ fn a_group_cannot_get_enough_programs_to_pay_any_sum() {
 }
 
 #[test]
-fn programs_approve_transfers_and_nothing_else() {
+fn programs_approve_transfers_but_no_changes_of_people() {
     let mut book = book_with_programs();
     policy::enact(&mut book, PROPOSAL, |policy| {
         ask_programs(policy);
@@ -95,6 +95,16 @@ fn programs_approve_transfers_and_nothing_else() {
     book.put(people(&book, PeopleChange::Remove { person: DAN })).unwrap();
     let answer = book.answer(governance::proposal_id(9), ONE, Answer::Approve);
     book.refused(answer, Rule::ApproverNotInGroup);
+}
+
+#[test]
+fn programs_approve_bookings_if_the_policy_asks_them() {
+    let mut book = book_with_programs();
+    bookings::allow(&mut book, "programs");
+    let proposal = bookings::open(&mut book, &bookings::sale("trades", 1_000));
+    book.refused(book.answer(proposal, BEN, Answer::Approve), Rule::ApproverNotInGroup);
+    book.approve(proposal, &[ONE, TWO]);
+    assert_eq!(book.state.proposals[&proposal].name(), "fulfilled");
 }
 
 #[test]

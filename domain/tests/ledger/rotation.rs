@@ -110,6 +110,7 @@ fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
         destination: if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: rotation.fees_from,
         fee_cap: rotation.fee_cap,
     };

@@ -244,7 +244,8 @@ fn the_founding_statement_has_every_word_of_the_charter() {
 #[test]
 fn no_two_charters_read_alike() {
     let network = Network::LITECOIN;
-    let changes: [&dyn Fn(&mut CharterText); 21] = [
+    let changes: [&dyn Fn(&mut CharterText); 22] = [
+        &|c| c.policy.bookings = quorum(2, "treasury"),
         &|c| c.policy.visits = Some(Visits::USUAL),
         &|c| c.policy.reserves_every_s = Some(86_400),
         &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),

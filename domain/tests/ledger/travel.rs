@@ -3,6 +3,7 @@
 
 use crate::{
     book::*,
+    bookings,
     clearances::{
         ask_by_compliance, book_with_compliance_server, book_with_travel_rule, sign_answer,
         signed_by_server,
@@ -93,6 +94,17 @@ fn a_withheld_deposit_can_only_go_where_officers_said() {
     book.put(withhold(&book, 4, deposit, SENDER)).unwrap();
     book.approve(proposal_id(4), &[ANN, BEN]);
     book.put(pay(&book, deposit, address(SENDER))).unwrap();
+}
+
+#[test]
+fn a_withheld_deposit_takes_no_part_in_bookings() {
+    let (mut book, deposit) = returned();
+    bookings::allow(&mut book, "treasury");
+    let withheld = AccountId::withheld(deposit);
+    for (from, to) in [(withheld, LTC_ACCOUNT), (LTC_ACCOUNT, withheld)] {
+        let booking = bookings::between("trades", from, to, 1_000);
+        bookings::refused(&mut book, &booking, Rule::AccountRestricted);
+    }
 }
 
 /// Officers redirect it by naming another address.

@@ -91,6 +91,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         destination: own(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: tokens::GAS,
         fee_cap: Amount::new(fee_cap),
     };

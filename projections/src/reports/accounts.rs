@@ -146,7 +146,7 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), FoldError> {
                 row.change_amount(&["shortfall_booked", "debits"], add_amount)?;
                 row.change_amount(&["shortfall"], add_amount)
             })?,
-            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) => {}
+            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
         }
         match credit {
             LedgerAccount::Client(id) => change_account(rows, *id, |row| {
@@ -157,7 +157,7 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), FoldError> {
                 row.change_amount(&["shortfall_booked", "credits"], add_amount)?;
                 row.change_amount(&["shortfall"], subtract_amount)
             })?,
-            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) => {}
+            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
         }
     }
     Ok(())

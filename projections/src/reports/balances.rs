@@ -56,6 +56,8 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
             LedgerAccount::Client(_) => "clients",
             LedgerAccount::Shortfall(_) => "shortfall",
             LedgerAccount::Fees(_) => "fees",
+            // It must be zero after each entry. Without it, debits and credits are equal only if it is.
+            LedgerAccount::Clearing => continue,
         };
         row.change_amount(&[column, side], |sum| sum.checked_add(*amount))?;
     }

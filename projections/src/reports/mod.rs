@@ -16,6 +16,7 @@ mod keys;
 mod lists;
 mod name_requests;
 mod policies;
+mod postings;
 mod prices;
 mod proposals;
 mod reserves;
@@ -40,6 +41,7 @@ pub use keys::{KEY_BACKUPS, KEY_STEPS, KEYS};
 pub use lists::LISTS;
 pub use name_requests::NAME_REQUESTS;
 pub use policies::POLICIES;
+pub use postings::{POSTINGS, StatementPage, StatementScope};
 pub use prices::PRICES;
 pub use proposals::{ANSWERS, PROPOSALS};
 pub use reserves::{RESERVE_REMARKS, RESERVES};
@@ -52,7 +54,7 @@ use crate::Report;
 
 /// Add 1 whenever a report is new, or its stored columns or its fold change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 17;
+pub const FORMAT: i32 = 18;
 
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static REPORTS: &[&Report] = &[
@@ -73,6 +75,8 @@ pub static REPORTS: &[&Report] = &[
     &ATTEMPTS,
     &REFUSALS,
     &PARTIAL_SIGNATURES,
+    // It reads balances from `ACCOUNTS`, so it comes after that.
+    &POSTINGS,
     &PROPOSALS,
     &ANSWERS,
     &KEYS,

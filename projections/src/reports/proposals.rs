@@ -1,10 +1,11 @@
 //! Proposals, which are questions to a quorum, with the answers.
 
-use crate::{Column, FoldError, LoggedEvent, Report, Rows};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Report, Rows};
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 use strongroom_domain::{
-    Bytes, Event, PersonId, Stream,
-    proposal::{ProposalEvent as E, Subject},
+    Amount, Bytes, Event, PersonId, Stream,
+    proposal::{Booking, ProposalEvent as E, Subject},
 };
 
 pub static PROPOSALS: Report = Report {
@@ -26,8 +27,10 @@ pub static PROPOSALS: Report = Report {
         Column::json(
             "subject",
             r#"{"unfreeze":{"freeze":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}}"#,
-            "What exactly people are asked to approve.",
+            "What exactly people are asked to approve. If a booking has more than 10 accounts, its `from` and `to` \
+             are empty here: the entry of the log has them.",
         ),
+        Column::object("booking", BOOKING, "The size of a booking.").optional(),
         Column::id("maker", "The person who asks. This person can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),
         Column::integer("approvals_needed", "How many people must approve."),
@@ -61,6 +64,18 @@ pub static PROPOSALS: Report = Report {
     ],
     fold,
 };
+
+const BOOKING: &[Column] = &[
+    Column::integer("accounts", "The number of accounts on both sides."),
+    Column::json(
+        "sums",
+        r#"{"litecoin-regtest/ltc":"1000000"}"#,
+        "How much of each asset the booking moves.",
+    ),
+];
+
+const _: () =
+    assert!(Booking::MAX_LISTED == 10, "the description of `subject` contains this number");
 
 pub static ANSWERS: Report = Report {
     name: "answers",
@@ -99,7 +114,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     match event {
         E::Opened(opened) => rows.insert(json!({
             "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
-            "kind": opened.subject.name(), "subject": opened.subject, "maker": opened.maker,
+            "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
+            "booking": booking_size(rows, &opened.subject)?,
             "policy_version": opened.policy_version,
             "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
             "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
@@ -114,6 +130,37 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Fulfilled(_) => close("fulfilled", Value::Null),
         E::Burnt(burnt) => close("burnt", json!(burnt.reason)),
     }
+}
+
+/// Leaves out the accounts of a large booking, so that lists stay small. The result is still a [`Subject`].
+fn shortened(subject: &Subject) -> Value {
+    if let Subject::Book(booking) = subject
+        && booking.accounts() > Booking::MAX_LISTED
+    {
+        let reference = booking.reference.clone();
+        let order = Booking {
+            reference,
+            ordered: booking.ordered,
+            from: BTreeMap::new(),
+            to: BTreeMap::new(),
+        };
+        return json!(Subject::Book(order));
+    }
+    json!(subject)
+}
+
+/// The column `booking`. Both sides have the same sums, so only one is added up.
+fn booking_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
+    let Subject::Book(booking) = subject else { return Ok(Value::Null) };
+    let accounts = rows.of_report(&ACCOUNTS);
+    let overflow = || FoldError::Misfit("a booking moves more than 2^128 base units".to_owned());
+    let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
+    for (id, amount) in &booking.from {
+        let account = accounts.find(&[id])?.ok_or_else(|| accounts.missing(&[id]))?;
+        let sum = sums.entry(account.text("asset").to_owned()).or_default();
+        *sum = sum.checked_add(*amount).ok_or_else(overflow)?;
+    }
+    Ok(json!({ "accounts": booking.accounts(), "sums": sums }))
 }
 
 fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {

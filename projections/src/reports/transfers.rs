@@ -23,6 +23,10 @@ pub static TRANSFERS: Report = Report {
     columns: &[
         Column::id("transaction", "The transfer's id."),
         Column::time("requested_at", "When the transfer was requested."),
+        Column::text("reference", "payout-4711", "The order's number in the accounting system.")
+            .filterable()
+            .optional(),
+        Column::text("ordered", "2026-01-31", "The day of the order, in UTC.").optional(),
         Column::id(
             "client",
             "The client whose money is transferred. Empty if it only moves between our wallets' addresses.",
@@ -317,7 +321,7 @@ fn insert(
     rows.insert(json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
-        "amount": intent.amount,
+        "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
         "fee_cap": intent.fee_cap, "maker": maker, "decision": decision, "delay_s": delay_s, "state": "awaiting-approval",

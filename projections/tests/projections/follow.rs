@@ -3,13 +3,14 @@
 use crate::histories::{history, house};
 use proptest::prelude::*;
 use rusqlite::{Connection, types::Value};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_domain::{AccountId, DepositId, ProposalId, TransferId, statement::Answer};
+use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Answer};
 use strongroom_projections::{
-    ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, PROPOSALS, Page, Projections, ReadOnly,
-    TRANSFERS,
+    ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
+    QueryError, ReadOnly, TRANSFERS, View,
 };
 use strongroom_store::ledger::{Digest, Tile};
 use strongroom_store::{
@@ -190,9 +191,25 @@ fn compare_with_domain(path: &Path, world: &crate::world::World) {
             assert_eq!(total.debits, total.credits, "{asset}");
         }
         assert_eq!(view.counters()?["transfers"].units(), state.transfers.len() as u128);
+        for (account, balance) in added_up_postings(view)? {
+            assert_eq!(balance, state.accounts[&account].claim().unwrap().total.units());
+        }
         Ok(())
     });
     compared.unwrap();
+}
+
+/// Checks that each posting's balance follows from the one before, and returns the last of each account.
+fn added_up_postings(view: &View<'_>) -> Result<BTreeMap<AccountId, u128>, QueryError> {
+    let mut balances: BTreeMap<AccountId, u128> = BTreeMap::new();
+    view.each(&POSTINGS, |row| {
+        let units = |column: &str| row.read::<Amount>(column).unwrap().units();
+        let balance = balances.entry(row.read("account")?).or_default();
+        *balance = *balance + units("received") - units("paid") - units("fee");
+        assert_eq!(*balance, units("balance"), "{row:?}");
+        Ok(())
+    })?;
+    Ok(balances)
 }
 
 #[tokio::test]

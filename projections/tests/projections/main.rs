@@ -12,4 +12,5 @@ mod follow;
 mod golden;
 mod histories;
 mod questions;
+mod statements;
 mod world;

@@ -63,7 +63,7 @@ pub(crate) async fn request() -> (World, Projections, tempfile::TempDir) {
     (world, projections, directory)
 }
 
-async fn read_model(world: &World) -> (Projections, tempfile::TempDir) {
+pub(crate) async fn read_model(world: &World) -> (Projections, tempfile::TempDir) {
     let directory = tempfile::tempdir().unwrap();
     let projections = Projections::open(directory.path().join("read.db")).unwrap();
     let run = projections.clone();
@@ -78,11 +78,11 @@ async fn read_model(world: &World) -> (Projections, tempfile::TempDir) {
 const ALL: Page = Page::oldest(100);
 
 #[expect(clippy::needless_pass_by_value, reason = "callers make it")]
-fn rows(projections: &Projections, report: &'static Report, filter: Filter) -> Vec<Row> {
+pub(crate) fn rows(projections: &Projections, report: &'static Report, filter: Filter) -> Vec<Row> {
     projections.view(|view| view.page(report, &filter, ALL)).unwrap().0
 }
 
-fn row(projections: &Projections, report: &'static Report, key: impl Display) -> Row {
+pub(crate) fn row(projections: &Projections, report: &'static Report, key: impl Display) -> Row {
     let row = projections.view(|view| view.find(report, &Filter::equals(report.key[0], key)));
     row.unwrap().unwrap()
 }

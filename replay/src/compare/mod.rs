@@ -133,6 +133,8 @@ fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
             LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
             LedgerAccount::Custody(id) => format!("{asset} in custody of wallet {id}"),
             LedgerAccount::Fees(id) => format!("fees of wallet {id}"),
+            // No report has it, because it is zero after each entry.
+            LedgerAccount::Clearing => continue,
         };
         rows.insert(what, describe_totals(totals));
     }

@@ -410,6 +410,9 @@ fn describe_intent(
         ),
         format!("The fee may be at most {}.", tokens.quantity(intent.fee_cap, native)),
     ];
+    if let Some((reference, day)) = intent.reference.as_ref().zip(intent.ordered()) {
+        lines.push(format!("It was ordered on {day}, with the reference \"{reference}\"."));
+    }
     if !intent.asset.is_native() {
         lines.push(format!("{}.", tokens.identify(intent.asset)));
     }
@@ -456,6 +459,9 @@ fn describe_opened_proposal(charter: &CharterInForce, opened: &Opened) -> Vec<St
             Unusual::FirstPayment => "Unusual: the first payment to this destination.".to_owned(),
             Unusual::LargestAmount { so_far } => {
                 format!("Unusual: the largest payment there so far was {so_far} base units.")
+            }
+            Unusual::UnknownAmounts => {
+                "Unusual: earlier payments there went to an unlisted address.".to_owned()
             }
             Unusual::NewDestination { since } => {
                 format!("Unusual: the destination has been on the allowlist only since {since}.")

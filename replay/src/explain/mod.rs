@@ -26,7 +26,7 @@ use std::collections::BTreeSet;
 use strongroom_domain::{
     AccountId, Event, FreezeId, Head, Intent, Position, ProposalId, RecordedEvent, State, Stream,
     Timestamp, Tokens, TransferId,
-    account::AccountEvent,
+    account::{AccountEvent, Cause},
     charter::CharterInForce,
     clearance::About,
     clearance_status,
@@ -117,9 +117,6 @@ struct TransferStory {
     /// The entry that opened the proposal, and the proposal before any answer.
     opened: Option<(Head, Answers)>,
     transaction: Option<String>,
-    /// Whether the next events take back what accounts had paid, after a reorganisation. Then
-    /// [`AccountEvent::Posted`] belongs to the transfer. Otherwise it is about a deposit.
-    is_undone: bool,
     /// The policy's tokens, to format amounts.
     tokens: Tokens,
     intent: Option<Intent>,
@@ -205,7 +202,6 @@ impl TransferStory {
             proposal: None,
             opened: None,
             transaction: None,
-            is_undone: false,
             tokens: Tokens::default(),
             intent: None,
             frozen_by: BTreeSet::new(),
@@ -297,11 +293,8 @@ impl TransferStory {
             | TransferEvent::AttemptRefused(_)
             | TransferEvent::PartiallySigned(_)
             | TransferEvent::AttemptBroadcast(_) => ChapterIndex::Transaction,
-            TransferEvent::Reorganised(_) => {
-                self.is_undone = true;
-                ChapterIndex::End
-            }
             TransferEvent::Confirmed(_)
+            | TransferEvent::Reorganised(_)
             | TransferEvent::Settled(_)
             | TransferEvent::Abandoned(_)
             | TransferEvent::Lapsed(_)
@@ -334,7 +327,7 @@ impl TransferStory {
     }
 
     /// Whether a wallet reserves, spends or receives something because of the transfer.
-    fn concerns_wallet(&mut self, event: &WalletEvent) -> bool {
+    fn concerns_wallet(&self, event: &WalletEvent) -> bool {
         let transfer = match event {
             WalletEvent::CoinsReserved(reserved) => reserved.transfer,
             WalletEvent::CoinsReleased(released) => released.transfer,
@@ -343,11 +336,7 @@ impl TransferStory {
             WalletEvent::AccountNonceReleased(released) => released.transfer,
             WalletEvent::AccountNonceRaised(raised) => raised.transfer,
             WalletEvent::AccountNonceUsed(used) => used.transfer,
-            WalletEvent::ReservationRestored(restored) => {
-                // By now every account has its payment back.
-                self.is_undone = false;
-                restored.transfer
-            }
+            WalletEvent::ReservationRestored(restored) => restored.transfer,
             WalletEvent::Swept(swept) => swept.transfer,
             WalletEvent::CoinAdded(added) => {
                 return self.transaction.as_deref() == Some(&*added.coin.outpoint.txid);
@@ -370,7 +359,7 @@ impl TransferStory {
             AccountEvent::HoldRaised(raised) => raised.transfer,
             AccountEvent::HoldPosted(posted) => posted.transfer,
             AccountEvent::HoldVoided(voided) => voided.transfer,
-            AccountEvent::Posted(_) => return self.is_undone,
+            AccountEvent::Posted(posted) => return posted.cause == Cause::Transfer(self.transfer),
             AccountEvent::Opened(_)
             | AccountEvent::Restricted(_)
             | AccountEvent::NameRequested(_) => return false,

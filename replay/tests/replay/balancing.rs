@@ -1,9 +1,9 @@
 //! The audited balances are computed from journal entries and compared with the state.
 
-use crate::world::{ETH, LTC, Side, World};
+use crate::world::{ETH, LTC, Side, World, question};
 use strongroom_domain::{
     Amount, Digest, Event, Head, Position, RecordedEvent, State, Stream, Timestamp,
-    account::{AccountEvent, JournalEntry, LedgerAccount, Opened, Posted, Purpose},
+    account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Opened, Posted, Purpose},
     wallet::{Created, Tier, WalletEvent},
 };
 use strongroom_replay::{Books, Fault};
@@ -31,9 +31,9 @@ fn posted(side: Side) -> Event {
         amount: Amount::new(5),
         purpose: Purpose::Deposit,
     };
-    let deposit = World::deposit_id(side, 1);
+    let cause = Cause::Deposit(World::deposit_id(side, 1));
     let asset = LTC.network.native_asset();
-    Event::Account(AccountEvent::from(Posted { deposit, asset, entries: vec![entry] }))
+    Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }))
 }
 
 /// The event as the first one of entry 9.
@@ -77,4 +77,25 @@ fn an_account_has_the_sum_of_its_journal_entries() {
     // The state doesn't contain this event.
     let finding = books.book_and_check(&state, recorded_event(&event)).unwrap_err();
     assert_eq!(finding.fault, Fault::Unbalanced);
+}
+
+#[test]
+fn a_booking_cannot_give_what_it_took_from_nobody() {
+    let mut state = opened();
+    let mut books = Books::default();
+    let entry = JournalEntry {
+        debit: LedgerAccount::Clearing,
+        credit: LedgerAccount::Client(LTC.account()),
+        amount: Amount::new(5),
+        purpose: Purpose::Booking,
+    };
+    let reference = "trades".to_owned().try_into().unwrap();
+    let cause = Cause::Booking { proposal: question(1), reference };
+    let asset = LTC.network.native_asset();
+    let event = Event::Account(AccountEvent::from(Posted { cause, asset, entries: vec![entry] }));
+    state.apply(Stream::Account(LTC.account()), &event, Timestamp::EPOCH).unwrap();
+    books.book_and_check(&state, recorded_event(&event)).unwrap();
+    let finding = books.check_clearing(9).unwrap_err();
+    assert_eq!((finding.fault, finding.position), (Fault::Unbalanced, Some(9)));
+    assert!(finding.message.contains("took 0 of litecoin-regtest/ltc, but gave 5"), "{finding}");
 }

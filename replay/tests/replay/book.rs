@@ -202,6 +202,17 @@ impl Book {
         Self { directory, log }
     }
 
+    /// Like [`Self::written`], and the last entry books 300 of the client's LTC to another client.
+    pub(crate) async fn with_booking() -> Self {
+        let directory = tempfile::tempdir().unwrap();
+        let log = directory.path().join("log.db");
+        let mut world = house(&log);
+        live(&mut world).await;
+        let other = world.open_for_another_client(1).await;
+        world.book("trades", &[(LTC.account(), 300)], &[(other, 300)]).await;
+        Self { directory, log }
+    }
+
     pub(crate) fn file(&self, name: &str) -> PathBuf {
         self.directory.path().join(name)
     }

@@ -186,3 +186,15 @@ async fn rebuild_refuses_a_damaged_log() {
     assert_eq!(code, i32::from(Fault::Missing.exit_code()), "{output}");
     assert!(!out.exists());
 }
+
+#[tokio::test]
+async fn reports_match_the_log_after_a_booking() {
+    let book = crate::book::Book::with_booking().await;
+    let model = book.file("read.db");
+    let log = book.log.to_str().unwrap();
+    let model = model.to_str().unwrap();
+    for arguments in [&["rebuild", log, "--out", model][..], &["compare", log, model]] {
+        let (code, output) = run(arguments);
+        assert_eq!(code, 0, "{output}");
+    }
+}

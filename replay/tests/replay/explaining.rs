@@ -1,7 +1,7 @@
 //! `explain` and `as-of` show what is in the log, with the entries' positions.
 
 use crate::book::{Book, find, house, live, run};
-use crate::world::{ETH, LTC, OFFICER, question, transfer};
+use crate::world::{ETH, LTC, OFFICER, ORDER, question, transfer};
 use strongroom_domain::{Command, statement::Answer, transfer::Stopped};
 use strongroom_replay::Fault;
 
@@ -43,6 +43,20 @@ async fn explain_shows_who_asked_who_approved_and_what_was_paid() {
     assert_eq!(decision["position"], requested);
     assert_eq!(decision["command"], "request-transfer");
     assert_eq!(decision["facts"][0]["event"], "transfer.requested");
+}
+
+#[tokio::test]
+async fn explain_shows_a_payouts_reference() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("log.db");
+    let mut world = house(&log);
+    live(&mut world).await;
+    let intent = world.intent(LTC, ORDER, 5_000, 100);
+    world.request(intent, ORDER).await.unwrap();
+    drop(world);
+    let (code, page) = run(&["explain", &transfer(ORDER).to_string(), log.to_str().unwrap()]);
+    assert_eq!(code, 0, "{page}");
+    assert!(page.contains("ordered on 2026-11-22") && page.contains("payout-4711"), "{page}");
 }
 
 #[tokio::test]

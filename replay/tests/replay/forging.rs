@@ -7,7 +7,7 @@ use crate::book::{
 use crate::world::{ETH, LTC, World, question, transfer};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{
-    Amount, Branch, Bytes, Command, Event, Recorded,
+    Amount, Branch, Bytes, Command, Event, Recorded, Stream,
     account::AccountEvent,
     approval_key::Evidence,
     proposal::ProposalEvent,
@@ -92,6 +92,17 @@ async fn money_cannot_be_credited_without_a_deposit() {
         }
     });
     assert_refused(&book, &other, Fault::Violation);
+}
+
+#[tokio::test]
+async fn a_booking_cannot_leave_out_the_account_that_pays() {
+    let book = Book::with_booking().await;
+    let mut pairs = book.pairs();
+    let last = pairs.last_mut().unwrap();
+    let mut booking = recorded(last);
+    booking.events.retain(|(stream, _)| *stream != Stream::Account(LTC.account()));
+    last.payload = Recorded::payload(&booking.command, &booking.events).unwrap();
+    assert_refused(&book, &(pairs.len(), rechained(&pairs)), Fault::Violation);
 }
 
 #[tokio::test]

@@ -80,6 +80,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         destination,
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),
         fee_cap: Amount::new(100_000),
     };

@@ -188,8 +188,11 @@ fn require_own_time_limits(
     let arrivals = follower.arrivals();
     let state = audited.state();
     let intent = authorised.intent();
-    let cooling_off_s = state.charter.in_force()?.policy.cooling_off_s();
-    arrivals.require_cooled(intent.network(), &intent.destination, cooling_off_s, now)?;
+    let policy = &state.charter.in_force()?.policy;
+    // If `any` allows the payment, then `any` must have cooled off.
+    let listed = policy.listed(intent.network(), &intent.destination);
+    let address = listed.map_or(&intent.destination, |destination| &destination.address);
+    arrivals.require_cooled(intent.network(), address, policy.cooling_off_s(), now)?;
     let late = arrivals.late();
     let delay_s = audited.demand_by_own_clock(intent.transfer, late.from(intent.transfer), late)?;
     // Prompt approvals without a waiting time are not among the recorded arrivals.

@@ -109,11 +109,11 @@ fn approvals(arguments: &Arguments, load: &Withdrawals) {
 /// together.
 fn preimages(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
-    let _programs = ApprovingPrograms::start(strongroom, |_| true);
+    let programs = ApprovingPrograms::start(strongroom);
     let &Arguments { count, clients, .. } = arguments;
     let alone = count.div_ceil(10);
     for number in 1..=alone {
-        runtime.block_on(load.request(1, 1));
+        runtime.block_on(load.request(&programs, 1, 1));
         // Waits until it is paid.
         drop(confirmations(strongroom, number));
     }
@@ -124,7 +124,7 @@ fn preimages(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals)
     println!("one by one         {alone}, median from the request to the preimage {median:?}");
     let others = count - alone;
     let started = Instant::now();
-    runtime.block_on(load.request(others, clients));
+    runtime.block_on(load.request(&programs, others, clients));
     drop(confirmations(strongroom, count));
     let duration = started.elapsed();
     let rate = others as f64 / duration.as_secs_f64();

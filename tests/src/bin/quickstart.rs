@@ -18,8 +18,11 @@ use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
 
 use clap::{Args, Parser, Subcommand};
+use strongroom_domain::policy::{CENTS, Valuation};
 use strongroom_domain::{Asset, FundsModel, Network, key::Protocol, observation::ChainFact};
-use strongroom_tests::deployment::{ComplianceServer, Deployment, Desk, Networks};
+use strongroom_tests::deployment::{
+    ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks,
+};
 use strongroom_tests::invitations::Newcomers;
 use strongroom_tests::journey::{Custody, Payment, amounts, text};
 use strongroom_tests::regtest::{COIN, LightningNetwork};
@@ -50,7 +53,7 @@ enum Part {
 
 #[derive(Args)]
 struct Run {
-    /// Stop everything after the last step.
+    /// Also run the example of an exchange, and then stop everything.
     #[arg(long)]
     oneshot: bool,
     /// Also make a deposit and a withdrawal over Lightning. Its nodes take minutes to build the first time.
@@ -111,6 +114,7 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     println!("   charter   3 approvers (2 must agree), 1 initiator, 1 auditor");
     println!("   genesis   {} (pinned by every signer)", strongroom.desk.institution.genesis);
     println!("   server    {}", strongroom.server.url());
+    let _prices = strongroom.follow_test_prices();
     start_observer(&mut strongroom);
 
     println!("== 2. A withdrawal on Litecoin (about 15 s)");
@@ -147,17 +151,18 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     reckoning(&strongroom);
     receipts(&strongroom, &paid);
     reserves(&mut strongroom);
-    let _compliance = compliance(&strongroom, &payment);
-    println!("== 10. Two invitations, and a withdrawal that waits for an approval (about 5 s)");
-    let newcomers = strongroom.invite_newcomers(&waiting);
-    println!("   waiting   {}: 1 of 2 approvers agreed", newcomers.transfer);
-    println!("   accepted  both invitations, by the server");
+    let compliance_server = compliance(&strongroom, &payment);
+    let newcomers = invitations(&strongroom, &waiting);
+    let exchange = open_exchange(&strongroom, &compliance_server, &payment);
+    if oneshot {
+        exchange_day(&strongroom, &exchange);
+    }
     println!("\nEvery step succeeded.");
     if let Some(folder) = screenshots {
         strongroom.take_screenshots(&newcomers, &folder);
         println!("The screenshots are in {}.", folder.display());
     } else if !oneshot {
-        where_next(&strongroom, &newcomers);
+        where_next(&strongroom, &newcomers, root);
         attend_until_interrupt(&strongroom);
     }
     strongroom.stop();
@@ -248,7 +253,15 @@ fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payme
     let transaction = text(&confirmed["transaction"], "transaction_id");
     assert!(strongroom.node_knows(network, &transaction), "the node must know {transaction}");
     println!("   confirmed {transaction}");
+    print_value(&confirmed["transaction"]);
     (payment, text(&confirmed["transaction"], "transaction"))
+}
+
+/// Prints what a withdrawal was worth when it was requested.
+fn print_value(transaction: &serde_json::Value) {
+    let priced = transaction["decision"]["priced"].clone();
+    let priced: Valuation = serde_json::from_value(priced).expect("a withdrawal must have a value");
+    println!("   worth     {} {}", priced.value.with_decimals(CENTS), priced.reference);
 }
 
 /// Pays a new token to the destination of an earlier payment. Clients share this wallet's key,
@@ -278,6 +291,7 @@ fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
     let confirmed = strongroom.withdraw_token(&payment, token);
     let transaction = &confirmed["transaction"];
     println!("   confirmed {}", text(transaction, "transaction_id"));
+    print_value(transaction);
     println!("   paid      100 USDX by account {}", payment.custody.account);
     println!("             and the fee by account {}", text(transaction, "fees_from"));
     text(transaction, "transaction")
@@ -409,9 +423,14 @@ fn reserves(strongroom: &mut Deployment) {
     println!("== 8. A proof of reserves, checked by a client with Python (about 20 s)");
     let (folder, file) = strongroom.prove_reserves();
     report_observations(strongroom);
+    check_as_client(&folder, &file);
+}
+
+/// Checks a client's file with the script in the folder that everybody gets.
+fn check_as_client(folder: &Path, file: &Path) {
     println!("   folder    {}", folder.display());
     let mut check = Command::new("python3");
-    check.arg(folder.join("check.py")).arg(&file).arg(folder.join("epoch.receipt"));
+    check.arg(folder.join("check.py")).arg(file).arg(folder.join("epoch.receipt"));
     let output = check.output().unwrap_or_else(|error| give_up(&format!("python3: {error}")));
     let report = String::from_utf8_lossy(&output.stdout);
     assert!(output.status.success(), "{report}{}", String::from_utf8_lossy(&output.stderr));
@@ -450,7 +469,43 @@ fn compliance(strongroom: &Deployment, payment: &Payment) -> ComplianceServer {
     server
 }
 
-fn where_next(strongroom: &Deployment, newcomers: &Newcomers) {
+fn invitations(strongroom: &Deployment, waiting: &Payment) -> Newcomers {
+    println!("== 10. Two invitations, and a withdrawal that waits for an approval (about 5 s)");
+    let newcomers = strongroom.invite_newcomers(waiting);
+    println!("   waiting   {}: 1 of 2 approvers agreed", newcomers.transfer);
+    println!("   accepted  both invitations, by the server");
+    newcomers
+}
+
+/// Lets programs approve payouts to anybody, but not from the wallet of an earlier payment.
+fn open_exchange(
+    strongroom: &Deployment,
+    compliance_server: &ComplianceServer,
+    earlier: &Payment,
+) -> Exchange {
+    println!("== 11. Programs that approve, for an exchange (about 20 s)");
+    let exchange = Exchange::open(strongroom, compliance_server);
+    println!("   wallets   {} and {}", exchange.litecoin.wallet, exchange.ether.wallet);
+    println!("   policy    two programs approve bookings, and these wallets' payouts to anybody");
+    let desk = &strongroom.desk;
+    let destination = strongroom.stranger_address(earlier.custody.network);
+    let to_stranger = Payment { destination, ..earlier.clone() };
+    let refused = desk.initiator().post("/transactions", &desk.request(&to_stranger));
+    assert_eq!(refused.refused(), "policy");
+    println!("   refused   to a stranger from another wallet: {}", refused.refused());
+    exchange
+}
+
+fn exchange_day(strongroom: &Deployment, exchange: &Exchange) {
+    println!("== 12. A day of that exchange, and a proof of reserves after it (about 1 min)");
+    println!("   python3 {EXCHANGE_PROGRAM} {}", exchange.settings.display());
+    exchange.run_day().lines().for_each(|line| println!("   {line}"));
+    let (folder, file) = exchange.prove_reserves(strongroom);
+    println!("   proven    each client's balances after the trades");
+    check_as_client(&folder, &file);
+}
+
+fn where_next(strongroom: &Deployment, newcomers: &Newcomers, root: &Path) {
     let url = strongroom.server.url();
     let token = &strongroom.desk.institution.auditor.token_file;
     println!("\nIt keeps serving; Ctrl-C stops everything. Where to look next:");
@@ -466,6 +521,8 @@ fn where_next(strongroom: &Deployment, newcomers: &Newcomers) {
         strongroom.server.log().display(),
         strongroom.root.display()
     );
+    println!("\nRun a day of an exchange in another terminal (docs/integrate/exchange.md):");
+    println!("   python3 {EXCHANGE_PROGRAM} {}", root.join("exchange.json").display());
     println!(
         "\nOpen these links in a browser. Each works until you have created a passkey with it."
     );

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use serde_json::{Value, json};
 use uuid::Uuid;
 
-use super::{Deployment, Desk, Programs, programs::run, random_text, write_private};
+use super::{Deployment, Desk, Programs, programs::run};
 use crate::{
     journey::TIMEOUT,
     regtest::process::{Process, free_port},
@@ -32,22 +32,22 @@ fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
+/// Enrols a machine with this Ed25519 key, and returns its id.
+pub(super) fn enrol_key(desk: &Desk, public_key: &str, role: &str) -> String {
+    let machine = Uuid::new_v4().to_string();
+    desk.change_people(&json!({ "enrol-machine": {
+        "id": machine, "key": public_key, "roles": [role], "scopes": [],
+        "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
+    }}));
+    machine
+}
+
 /// Creates a key in this folder, and enrols a machine with it. Returns the first lines of the machine's configuration.
 pub(super) fn enrol_machine(deployment: &Deployment, folder: &Path, role: &str) -> String {
     let desk = &deployment.desk;
-    std::fs::create_dir_all(folder).expect("a folder");
-    let key = folder.join("key");
-    let passphrase = folder.join("passphrase");
-    write_private(&passphrase, random_text());
-    let mut new = desk.programs.server();
-    new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
-    let public: Value = serde_json::from_str(&run(&new)).expect("JSON");
+    let public = desk.programs.create_key(folder);
 
-    let machine = Uuid::new_v4();
-    desk.change_people(&json!({ "enrol-machine": {
-        "id": machine, "key": public["public_key"], "roles": [role], "scopes": [],
-        "networks": [], "expires_at": "2100-01-01T00:00:00.000000Z",
-    }}));
+    let machine = enrol_key(desk, public["public_key"].as_str().expect("a public key"), role);
     let server = deployment.server.page("");
     let genesis = &desk.institution.genesis;
     format!(

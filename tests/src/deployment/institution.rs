@@ -121,7 +121,7 @@ impl Person {
         command
     }
 
-    /// Returns the command that approves every transfer to which the accounting system at this URL agrees.
+    /// Returns the command that approves what the accounting system at this URL has ordered.
     pub(crate) fn follow(&self, programs: &Programs, server: &str, accounting: &str) -> Command {
         let mut command = self.approving(programs, server);
         command.args(["--follow", "--ask", accounting]);

@@ -6,6 +6,7 @@ use std::sync::Once;
 
 use serde::{Deserialize, Serialize};
 
+use super::{random_text, write_private};
 use crate::regtest::process::bound_to_us;
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -46,6 +47,17 @@ impl Programs {
 
     pub fn server(&self) -> Command {
         Command::new(self.folder.join("strongroom"))
+    }
+
+    /// Creates a folder with `key` and `passphrase`. Returns what the program prints, which has `public_key`.
+    pub(super) fn create_key(&self, folder: &Path) -> serde_json::Value {
+        std::fs::create_dir_all(folder).expect("a folder");
+        let key = folder.join("key");
+        let passphrase = folder.join("passphrase");
+        write_private(&passphrase, random_text());
+        let mut new = self.server();
+        new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
+        serde_json::from_str(&run(&new)).expect("JSON")
     }
 
     pub fn signer(&self) -> Command {

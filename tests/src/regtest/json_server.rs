@@ -23,7 +23,7 @@ pub fn serve_json(mut answer: impl FnMut(&Value) -> Value + Send + 'static) -> S
     url
 }
 
-/// Returns the body of a request. `None` if the client is gone.
+/// Returns the body of a request, or null if it has none. `None` if the client is gone.
 fn read_request(stream: &TcpStream) -> Option<Value> {
     let mut reader = BufReader::new(stream);
     let mut length = 0;
@@ -35,6 +35,9 @@ fn read_request(stream: &TcpStream) -> Option<Value> {
             None if line.trim().is_empty() => break,
             None => {}
         }
+    }
+    if length == 0 {
+        return Some(Value::Null);
     }
     let mut body = vec![0; length];
     reader.read_exact(&mut body).ok()?;

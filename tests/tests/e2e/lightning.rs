@@ -209,15 +209,20 @@ fn bitcoin_goes_into_a_channel_and_back_to_its_wallet() {
 
 #[test]
 #[ignore = "needs lnd, which takes minutes to build: `make test-all`"]
-fn programs_approve_only_what_the_accounting_confirms() {
+fn programs_pay_only_the_invoice_that_was_ordered() {
     let root = tempfile::tempdir().unwrap();
     let house = House::found(root.path());
-    let is_ordered = |transfer: &Value| transfer["amount"] == PAID.to_string().as_str();
-    let programs = ApprovingPrograms::start(&house.strongroom, is_ordered);
+    let programs = ApprovingPrograms::start(&house.strongroom);
     let desk = &house.strongroom.desk;
-    let ask = |amount| desk.ask(&house.payment(&house.lightning().invoice(amount), amount)).0;
-    let paid = desk.wait_for(&ask(PAID), &["confirmed"]);
-    desk.wait_for(&ask(PAID + 1), &["rejected"]);
+    let invoice = || house.lightning().invoice(PAID);
+    let order = || programs.order(desk.request(&house.payment(&invoice(), PAID)));
+    let ask =
+        |body: &Value| text(&desk.initiator().post("/transactions", body).ok(), "transaction");
+    let paid = desk.wait_for(&ask(&order()), &["confirmed"]);
+    // A stolen server requests another invoice of the same node, for the same amount.
+    let mut changed = order();
+    changed["destination"] = invoice().into();
+    desk.wait_for(&ask(&changed), &["rejected"]);
     assert_eq!(house.available(), house.deposited - PAID - fee(&paid));
     drop(programs);
     house.end();

@@ -30,6 +30,8 @@ mod ed25519;
 #[cfg(test)]
 mod evm;
 #[cfg(test)]
+mod exchange;
+#[cfg(test)]
 mod expiry;
 #[cfg(test)]
 mod hostile;

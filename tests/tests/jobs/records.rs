@@ -165,6 +165,7 @@ impl Receiver {
             url: format!("http://{address}/"),
             secret_file,
             events: events.iter().map(|event| (*event).to_owned()).collect(),
+            payload: false,
             allow_private: true,
             after: Some(0),
             attempts: 28,

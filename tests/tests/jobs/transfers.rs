@@ -22,7 +22,9 @@ use strongroom_chains::{
 use strongroom_commands::deposits::{Blocks, CursorFolder};
 use strongroom_commands::moves::Moves;
 use strongroom_commands::signers::Signers;
-use strongroom_commands::transfer::{Settings, Transfers, check_payment};
+use strongroom_commands::transfer::{
+    FeeEstimate, Settings, Transfers, check_payment, default_fee_cap,
+};
 use strongroom_commands::worker::{Job as _, Worker, WorkerHandle};
 use strongroom_commands::{Bus, ChainNodes, Request};
 use strongroom_domain::charter::Role;
@@ -246,6 +248,37 @@ fn the_policy_refuses_a_payment_before_the_node_does() {
             let checked = check_payment(&house.bus, &nodes, &request).await;
             assert_eq!(checked.is_err(), is_refused, "{checked:?}");
         }
+    });
+}
+
+/// The policy allows a cap that is more than the wallet has.
+#[test]
+fn the_default_fee_cap_is_three_times_the_planned_fee() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let institution = found(&log).await;
+        let house = &institution.house;
+        let desk = institution.funded(ETHEREUM, &[1_000_000_000]).await;
+        let chain = EvmNode::of(ETHEREUM);
+        let node = Node::start(&log, move |request| chain.answer(request)).await;
+        let nodes = client(ETHEREUM, node.address);
+        let maker = house.maker;
+        for includes_fee in [false, true] {
+            let mut intent = Intent { includes_fee, ..house.intent(&desk, 1_000_000, 0) };
+            let fee_cap = default_fee_cap(&house.bus, &nodes, &intent, maker).await;
+            intent.fee_cap = fee_cap;
+            let proposal = ProposalId(Uuid::now_v7());
+            let expires_at = house.bus.now().plus_seconds(600);
+            let request = Command::RequestTransfer { intent, proposal, maker, expires_at };
+            let estimate = check_payment(&house.bus, &nodes, &request).await.unwrap();
+            assert_eq!(estimate, FeeEstimate::Planned(Amount::new(fee_cap.units() / 3)));
+        }
+        // A client who can pay the fee, but not three times as much, isn't refused.
+        let usual =
+            default_fee_cap(&house.bus, &nodes, &house.intent(&desk, 1_000_000, 0), maker).await;
+        let left = usual.units() / 2;
+        let intent = house.intent(&desk, 1_000_000_000 - left, 0);
+        assert_eq!(default_fee_cap(&house.bus, &nodes, &intent, maker).await, Amount::new(left));
     });
 }
 

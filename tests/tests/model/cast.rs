@@ -124,6 +124,7 @@ pub(crate) fn intent(number: u8) -> Intent {
         destination: destination(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: ACCOUNT,
         fee_cap: Amount::new(FEE_CAP),
     }
@@ -225,6 +226,7 @@ fn policy(locked: bool) -> Policy {
         proposal_lifetime_s: HOUR_S * u64::from(lifetime),
         prices: None,
         reserves_every_s: None,
+        bookings: Vec::new(),
         visits: None,
         compliance: None,
     }

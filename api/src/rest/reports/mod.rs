@@ -2,6 +2,7 @@
 
 mod csv;
 mod document;
+pub(super) mod statements;
 
 pub(super) use document::{ID, documentation, example, pascal_case};
 
@@ -18,11 +19,12 @@ use axum::{
     routing::get,
 };
 use serde_json::{Value, json};
-use strongroom_projections::{Filter, Row, Sort};
+use strongroom_projections::{Filter, Report, Row, Sort};
 
 use super::{
     Problem, Shared,
     body::{Id, QueryParameters},
+    negotiation::Preference,
 };
 use crate::{
     application::{Application, Paging, key_column},
@@ -50,7 +52,7 @@ pub(super) fn routes() -> Router<Shared> {
                 let sort = filter.sort.clone();
                 let (rows, next) = application.rows(&caller, endpoint.report, filter, page).await?;
                 let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
-                Ok::<_, Problem>(answer(endpoint, &rows, next.as_ref(), &uri, &headers))
+                Ok::<_, Problem>(answer(endpoint.report, &rows, next.as_ref(), &uri, &headers))
             };
         let item = move |State(application): State<Application>,
                          caller: Caller,
@@ -98,7 +100,7 @@ impl Next {
 
 /// Writes a page as JSON, or as CSV if the caller accepts that.
 fn answer(
-    endpoint: &Endpoint,
+    report: &Report,
     rows: &[Row],
     next: Option<&Next>,
     uri: &Uri,
@@ -112,7 +114,7 @@ fn answer(
     }
     let link = next.map(|next| [(LINK, format!("<{}>; rel=\"next\"", next_page(uri, next)))]);
     let kind = [(CONTENT_TYPE, "text/csv; charset=utf-8")];
-    (kind, link, csv::write(endpoint.report, rows)).into_response()
+    (kind, link, csv::write(report, rows)).into_response()
 }
 
 /// Reads a query: the filters, and which page.
@@ -178,10 +180,11 @@ fn unsorted(endpoint: &Endpoint, name: &str) -> Failure {
     Failure::Malformed(format!("this list can't be sorted by `{name}`, but by {columns}"))
 }
 
+/// A caller who likes both formats equally, or neither, gets JSON.
 fn wants_csv(headers: &HeaderMap) -> bool {
-    let accepted = headers.get(ACCEPT).and_then(|accepted| accepted.to_str().ok());
-    let mut kinds = accepted.unwrap_or_default().split(',');
-    kinds.any(|kind| kind.split(';').next().is_some_and(|kind| kind.trim() == "text/csv"))
+    let csv = Preference::read(headers, ACCEPT, &["*/*", "text/*", "text/csv"]);
+    let json = Preference::read(headers, ACCEPT, &["*/*", "application/*", "application/json"]);
+    csv.weight > 0 && csv > json
 }
 
 /// The same list, after a row.

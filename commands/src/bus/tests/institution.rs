@@ -187,6 +187,7 @@ impl Institution {
             destination: ALLOWED.parse().unwrap(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: self.account,
             fee_cap: Amount::new(FEE_CAP),
         };

@@ -288,6 +288,7 @@ impl Example {
             destination,
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: AccountId(Uuid::nil()),
             fee_cap: parse_amount(cap, network.decimals())?,
         })

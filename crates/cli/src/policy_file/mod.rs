@@ -28,6 +28,9 @@ struct PolicyText {
     schema: u32,
     proposals_stay_open: Span,
     prove_reserves_every: Option<Span>,
+    /// Such as `2 of programs`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    bookings: Vec<String>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     confirmations: BTreeMap<Network, u32>,
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -196,6 +199,8 @@ pub enum PolicyFileError {
     Token { asset: Box<Asset>, reason: strongroom_chains::AddressError },
     #[error("`least-sweep` of the token {asset} is wrong: {reason}")]
     LeastSweep { asset: Box<Asset>, reason: QuantityError },
+    #[error("`bookings` is wrong: {0}")]
+    Bookings(QuantityError),
     #[error(transparent)]
     Rule(#[from] RuleTextError),
     #[error(transparent)]
@@ -231,10 +236,12 @@ pub fn read(text: &str, version: u32) -> Result<Policy, PolicyFileError> {
     let tokens =
         file.tokens.into_iter().map(|(asset, text)| token(asset, text).map(|token| (asset, token)));
     let tokens = Tokens(tokens.collect::<Result<_, PolicyFileError>>()?);
+    let bookings = file.bookings.iter().map(|text| text.parse().map_err(PolicyFileError::Bookings));
     let mut policy = Policy {
         version,
         destinations: destinations.collect::<Result<_, PolicyFileError>>()?,
         rules: Vec::new(),
+        bookings: bookings.collect::<Result<_, _>>()?,
         confirmations: file.confirmations,
         settled_after: file.settled_after,
         cancellation_fees: cancellation_fees.collect::<Result<_, PolicyFileError>>()?,
@@ -303,6 +310,7 @@ pub fn write(policy: &Policy) -> Result<String, PolicyFileError> {
         schema: SCHEMA,
         proposals_stay_open: Span(policy.proposal_lifetime_s),
         prove_reserves_every: policy.reserves_every_s.map(Span),
+        bookings: policy.bookings.iter().map(ToString::to_string).collect(),
         confirmations: policy.confirmations.clone(),
         settled_after: policy.settled_after.clone(),
         cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),

@@ -74,14 +74,16 @@ fn a_policy_in_euros_has_no_values_in_dollars() {
 }
 
 #[test]
-fn the_allowlist_can_have_everybody_on_lightning() {
+fn the_allowlist_can_have_everybody_under_a_limit() {
     let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
                   [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
                   [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
                   velocity = { window = \"24h\", per = \"wallet\", most = \"0.5 bitcoin/btc\" }\n";
     let read_back = write(&read(policy, 1).unwrap()).unwrap();
     assert!(read_back.contains("address = \"any\""), "{read_back}");
-    assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_err());
+    assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_ok());
+    let limit_elsewhere = policy.replace("networks = [\"lightning\"]", "networks = [\"bitcoin\"]");
+    assert!(read(&limit_elsewhere, 1).is_err());
 }
 
 /// A policy file with only a rule for observers.

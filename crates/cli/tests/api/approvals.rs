@@ -1,8 +1,7 @@
 //! Answers to proposals: the right person signs the right text, once. Two of Ada, Bob and Cyd must approve each
 //! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
 
-use axum::{Json, Router, routing::post};
-use serde_json::{Value, json};
+use serde_json::json;
 use strongroom_client::{Approve, Say, ServerArguments};
 use strongroom_domain::charter::Role;
 
@@ -65,55 +64,9 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     let answers = shown.body["proposal"]["answers"].as_array().unwrap();
     assert_eq!(answers.len(), 1);
     assert_eq!(answers[0]["approver"], "00000000-0000-4000-8000-000000000001");
-    // If the answer was lost, a repetition has the same signature and key, and gets the same
-    // answer.
-    let mut again = Vec::new();
-    approve.answer(&mut Say::to(&mut again)).await.unwrap();
-    assert_eq!(String::from_utf8(again).unwrap(), out);
-    server.stop().await;
-}
-
-#[tokio::test]
-async fn a_program_answers_what_the_accounting_system_says() {
-    let house = House::new();
-    let server = house.serve().await;
-    let ian = house.token("ian");
-    let mut proposals = Vec::new();
-    for (amount, once) in [(1_000_000, "a"), (2_000_000, "b")] {
-        let body = payment(house.account, house.wallet, amount, &house.allowed);
-        proposals.push(server.post(&ian, "/transactions", once, &body).await.text("proposal"));
-    }
-    let decide = |Json(request): Json<Value>| async move {
-        assert!(request["statement"].as_str().unwrap().contains("\nAPPROVE the following."));
-        let approve = request["transaction"]["amount"] == "1000000";
-        Json(json!({ "approve": approve, "reason": "nobody ordered it" }))
-    };
-    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let url = format!("http://{}/decide", listener.local_addr().unwrap());
-    let router = Router::new().route("/decide", post(decide));
-    tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
-    let usual = approval_by_ada(&house, &server, &proposals[0]);
-    let program = Approve { proposal: None, yes: false, follow: true, ask: Some(url), ..usual };
-    let answers = async {
-        loop {
-            let shown = server.get(&ian, "/approvals").await;
-            let answer = |number: usize| {
-                let answer = &shown.body["items"][number]["answers"][0]["answer"];
-                answer.as_str().map(ToOwned::to_owned)
-            };
-            if let (Some(first), Some(second)) = (answer(0), answer(1)) {
-                break (first, second);
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    let mut out = Vec::new();
-    let mut say = Say::to(&mut out);
-    let answers = tokio::select! {
-        ended = program.answer(&mut say) => panic!("{ended:?}"),
-        answers = answers => answers,
-    };
-    assert_eq!(answers, ("approve".to_owned(), "decline".to_owned()));
+    // If the response was lost, a repetition says that the answer is recorded.
+    let again = approve.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
+    assert!(again.contains("rule approver-spoke"), "{again}");
     server.stop().await;
 }
 

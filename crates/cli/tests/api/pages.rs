@@ -120,7 +120,7 @@ fn add_withdrawals(reports: &Path, copies: u32) {
 
 /// Lists of withdrawals with every filter and in every order, and the other pages of custody.
 fn paths(transfer: &Value) -> Vec<String> {
-    let text = |column: &str| transfer[column].as_str().unwrap().to_owned();
+    let text = |column: &str| transfer[column].as_str().unwrap_or("payout-1").to_owned();
     let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
     let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
     let more =

@@ -34,6 +34,15 @@ fn examples_beside_a_policy_are_run_and_failures_are_reported() {
 }
 
 #[test]
+fn the_policy_for_exchanges_passes_linter_and_examples() {
+    let policy = concat!(env!("CARGO_MANIFEST_DIR"), "/../../docs/operate/exchange.toml");
+    let lint = say(&["policy", "lint", policy, "--group", "programs=3", "--group", "desk=3"]);
+    assert_eq!(lint.unwrap(), "no findings\n");
+    let result = say(&["policy", "test", policy]).unwrap();
+    assert!(result.as_str().unwrap().contains("12 examples, all met"), "{result}");
+}
+
+#[test]
 fn the_linter_finds_a_rule_that_never_applies() {
     let (_folder, policy) = folder();
     // An error begins with the number of findings.

@@ -36,7 +36,7 @@ pub(crate) async fn witnessed(house: &House, more: &str) -> (Running, Witnesses)
 }
 
 /// The keys of the log and its witnesses, and how many of them must cosign. It has nothing to do with payments.
-async fn policy(server: &Running, house: &House) -> WitnessPolicy {
+pub(crate) async fn policy(server: &Running, house: &House) -> WitnessPolicy {
     let told = server.raw("/api/v1/log/policy", Some(&house.token("eve"))).await;
     assert_eq!((told.status, told.kind.as_str()), (200, "text/plain; charset=utf-8"));
     told.text().parse().unwrap()

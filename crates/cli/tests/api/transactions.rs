@@ -141,7 +141,7 @@ async fn a_cancelled_payment_has_no_hold() {
     assert_eq!(cancelled.status, 200, "{cancelled:?}");
     assert_eq!(server.post(&ian, &path, "c", &json!({})).await, cancelled);
     let again = server.post(&ian, &path, "d", &json!({})).await;
-    again.is_problem(422, "refused/proposal-not-open");
+    again.is_problem(422, "refused/transfer-state");
     let account = server.get(&ian, &format!("/accounts/{}", house.account)).await;
     assert_eq!(account.body["account"]["pending"], "0");
     server.stop().await;

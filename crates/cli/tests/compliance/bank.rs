@@ -39,7 +39,7 @@ use strongroom_domain::{
     Timestamp,
     charter::{Governance, Machine, PeopleChange, Role},
     clearance::{About, Answered, Check, ClearanceEvent, Verdict},
-    clients::ClientStatus,
+    clients::{Author, ClientStatus, ClientStatusSet},
     counterparties::{Counterparty, Ivms101Version},
     deposit::{DepositSeen, Origin},
     policy::{
@@ -68,7 +68,7 @@ use crate::{
 };
 
 const SERVER: PersonId = PersonId(Uuid::from_u128(0xc0));
-const DAY_S: u64 = 86_400;
+pub(crate) const DAY_S: u64 = 86_400;
 const PASSPHRASE: &[u8] = b"a passphrase";
 
 /// The custody server's log, state and clock.
@@ -80,13 +80,13 @@ pub(crate) struct Bank {
     pub(crate) known_as: Counterparty,
     /// Its TLS certificate (PEM).
     pub(crate) certificate: PathBuf,
-    store: Arc<Store>,
+    pub(crate) store: Arc<Store>,
     ids: Ids,
     pub(crate) custody: Custody,
-    job: TravelRule,
+    pub(crate) job: TravelRule,
     /// What gets lost while the job works.
     pub(crate) losses: Losses,
-    folder: TempDir,
+    pub(crate) folder: TempDir,
     _stop: watch::Sender<bool>,
 }
 
@@ -209,12 +209,26 @@ async fn record_subject(State(house): State<House>, Json(body): Json<Value>) -> 
     Json(json!({ "position": world.state.head.position.get() }))
 }
 
+async fn admit_client(State(house): State<House>, Json(body): Json<Value>) -> Json<Value> {
+    let status_set = ClientStatusSet {
+        client: serde_json::from_value(body["client"].clone()).unwrap(),
+        standing: serde_json::from_value(body["standing"].clone()).unwrap(),
+        record: None,
+        author: Author::Server(serde_json::from_value(body["signed"].clone()).unwrap()),
+    };
+    let mut world = house.lock().await;
+    keep_time(&world);
+    world.act(Command::SetClientStatus(status_set)).await.unwrap();
+    Json(json!({ "position": world.state.head.position.get() }))
+}
+
 /// Returns the stand-in's origin.
 async fn custody_server(house: House, losses: Losses) -> String {
     let routes = Router::new()
         .route("/api/v1/events", get(events))
         .route("/api/v1/clearances", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))
+        .route("/api/v1/standings", post(admit_client))
         .with_state(house);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -362,15 +376,19 @@ impl Bank {
         run(&[["compliance"].as_slice(), arguments, &["--config", &file]].concat())
     }
 
-    /// Who read what, as the journal says.
-    pub(crate) fn readers(&self) -> Vec<PersonId> {
+    pub(crate) fn journal(&self) -> Vec<Noted> {
         // The journal belongs to nobody.
         let days = self.store.of_client(ClientId(Uuid::nil())).unwrap();
         let records =
             days.into_iter().flat_map(|day| self.store.records(day, Purpose::Case).unwrap());
-        let readers = records.filter_map(|(_, record)| match record.read::<Noted>().unwrap() {
+        records.map(|(_, record)| record.read::<Noted>().unwrap()).collect()
+    }
+
+    /// Who read what, as the journal says.
+    pub(crate) fn readers(&self) -> Vec<PersonId> {
+        let readers = self.journal().into_iter().filter_map(|noted| match noted {
             Noted::Read { person: reader, .. } => Some(reader),
-            Noted::Case(_) | Noted::Over => None,
+            Noted::Stored { .. } | Noted::Case(_) | Noted::Over => None,
         });
         readers.collect()
     }
@@ -386,7 +404,7 @@ impl Bank {
         self.change_rules(|rules| rules.sample = Some(1)).await;
     }
 
-    async fn change_rules(&self, change: impl FnOnce(&mut ComplianceRules)) {
+    pub(crate) async fn change_rules(&self, change: impl FnOnce(&mut ComplianceRules)) {
         let mut world = self.house.lock().await;
         keep_time(&world);
         let mut policy = world.state.charter.in_force().unwrap().policy.clone();

@@ -9,6 +9,7 @@ mod bank;
 #[expect(dead_code, reason = "the audit tool's tests use more of it")]
 mod book;
 mod cases;
+mod intake;
 mod losses;
 mod peer;
 mod travel;

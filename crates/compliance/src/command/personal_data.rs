@@ -177,7 +177,8 @@ impl Add {
         let purpose = self.purpose;
         let record = if let Some(path) = &self.document {
             let file = path.file_name().map(|name| name.to_string_lossy().into_owned());
-            let head = RecordHead { subject, purpose, kind: Kind::Document, at: now, file };
+            let head =
+                RecordHead { subject, purpose, kind: Kind::Document, at: now, file, machine: None };
             Record { head, content: read_file(path)? }
         } else {
             let person: Person = read_json(self.person.as_deref().unwrap_or(Path::new("")))?;

@@ -20,10 +20,9 @@ use super::ConfigPlace;
 use crate::{
     VerifiedLog,
     journal::note_names,
-    people,
     private::{Person, Store},
     server::{Config, TravelConfig, failed},
-    travel::{Desk, Holder, Ids, Payee, Post},
+    travel::{Desk, Ids, PayeeRequest, Post},
 };
 
 #[derive(Subcommand)]
@@ -229,26 +228,15 @@ impl PayeeArguments {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let opened = Opened::new(&self.client_address.config)?;
         let client = self.client_address.client;
-        let person: Person = if let Some(path) = &self.person {
-            read_json(path)?
-        } else {
-            let (known_as, _) = people(&opened.store, client.into())?;
-            let unknown = "nobody has stored who the client is: `strongroom compliance data add`";
-            let person = known_as.into_iter().next();
-            person.ok_or_else(|| failed(unknown))?
-        };
-        let holder = match (&self.travel_address, &self.contact) {
-            _ if self.own => Holder::Client,
-            (Some(to), _) => Holder::Institution(to.clone()),
-            (None, Some(contact)) => Holder::Contact(contact.clone()),
-            (None, None) => Holder::Payee,
-        };
-        let payee = Payee {
+        let request = PayeeRequest {
             network: self.client_address.network,
             address: self.client_address.address()?,
-            person,
-            holder,
+            person: self.person.as_deref().map(read_json::<Person>).transpose()?,
+            own: self.own,
+            travel_address: self.travel_address.clone(),
+            contact: self.contact.clone(),
         };
+        let payee = request.payee(&opened.store, client)?;
         let record = opened.desk().name(client, payee)?;
         say.json(&json!({ "record": record }))
     }

@@ -76,15 +76,7 @@ impl Site {
     ) -> Result<T, Failure> {
         let site = self.clone();
         let result = tokio::task::spawn_blocking(move || work(&site)).await;
-        let result = result.map_err(|error| Failure::Unavailable(error.to_string()))?;
-        result.map_err(|error| {
-            let reason = error.to_string();
-            match error {
-                StoreError::Refused(_) => Failure::Malformed(reason),
-                StoreError::Unavailable(_) | StoreError::Stale => Failure::Unavailable(reason),
-                StoreError::Corrupt(_) => Failure::Corrupt(reason),
-            }
-        })
+        Ok(result.map_err(|error| Failure::Unavailable(error.to_string()))??)
     }
 
     /// Notes in the journal whose names a page shows. This comes before the page, so that a crash hides no reading.

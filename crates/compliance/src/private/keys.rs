@@ -2,8 +2,8 @@
 //! for each subject and purpose. These encrypt the records.
 
 use super::{StoreError, tables::Tables};
-use std::{collections::BTreeMap, fmt, str::FromStr};
-use strongroom_domain::{ClientId, Timestamp, subjects::Purpose};
+use std::collections::BTreeMap;
+use strongroom_domain::{ClientId, Date, DateError, Timestamp, subjects::Purpose};
 use strongroom_secrets::{DATA_KEY, DataKey, DisposableKeys, Secret, WrapError};
 use uuid::Uuid;
 
@@ -13,56 +13,19 @@ pub(super) const CURRENT: &str = "current";
 pub(super) const TABLE_KEYS: &str = "table-key";
 /// The context to which each encrypted table key is bound.
 const TABLE_KEY_CONTEXT: &[u8] = b"strongroom/private/table-key";
-const DAY_US: u64 = 86_400_000_000;
-/// The length of a day's name, such as `2026-12-20`.
+/// The length of a day, such as `2026-12-20`. A day is also the name of a wrapping key. So the program knows the names of
+/// all keys that may exist, also of those that it created after a backup that was restored.
 const DAY_BYTES: usize = 10;
 
-/// A day in UTC, which also is the name of a wrapping key, such as `2026-12-20`. So the program knows the names of all
-/// keys that may exist, also of those that it created after a backup that was restored.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct Day(u64);
-
-impl Day {
-    pub const fn of(time: Timestamp) -> Self {
-        Self(time.micros() / DAY_US)
-    }
-
-    /// When it begins.
-    pub const fn start(self) -> Timestamp {
-        Timestamp::from_micros(self.0.saturating_mul(DAY_US))
-    }
-
-    #[must_use]
-    pub const fn plus(self, days: u64) -> Self {
-        Self(self.0.saturating_add(days))
-    }
-
-    #[must_use]
-    pub const fn minus(self, days: u64) -> Self {
-        Self(self.0.saturating_sub(days))
-    }
-}
-
-impl fmt::Display for Day {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = self.start().to_string();
-        f.write_str(text.get(..DAY_BYTES).unwrap_or_default())
-    }
-}
-
-impl FromStr for Day {
-    type Err = StoreError;
-
-    fn from_str(text: &str) -> Result<Self, StoreError> {
-        let start: Result<Timestamp, _> = format!("{text}T00:00:00.000000Z").parse();
-        let wrong = || StoreError::Corrupt(format!("`{}` is no date", text.escape_debug()));
-        start.map(Self::of).map_err(|_| wrong())
+impl From<DateError> for StoreError {
+    fn from(error: DateError) -> Self {
+        Self::Corrupt(error.to_string())
     }
 }
 
 /// A table key that was decrypted.
 pub(super) struct TableKey {
-    pub(super) day: Day,
+    pub(super) day: Date,
     pub(super) key: DataKey,
 }
 
@@ -77,7 +40,7 @@ impl TableKey {
     /// Creates a table key under the wrapping key of this day, which is created too. Returns what is stored.
     pub(super) fn create(
         wrapping: &dyn DisposableKeys,
-        day: Day,
+        day: Date,
     ) -> Result<(Self, Vec<u8>), StoreError> {
         let name = day.to_string();
         let key = DataKey::random();
@@ -95,7 +58,7 @@ impl TableKey {
         Ok((Self { day, key }, wrapped))
     }
 
-    fn open(wrapping: &dyn DisposableKeys, day: Day, wrapped: &[u8]) -> Result<Self, StoreError> {
+    fn open(wrapping: &dyn DisposableKeys, day: Date, wrapped: &[u8]) -> Result<Self, StoreError> {
         let key = wrapping
             .key(&day.to_string())
             .unwrap_key(TABLE_KEY_CONTEXT, wrapped)
@@ -219,7 +182,7 @@ impl SubjectKeys {
 }
 
 /// The day of the table key that encrypted a row, and the ciphertext.
-pub(super) fn day_of(row: &[u8]) -> Result<(Day, &[u8]), StoreError> {
+pub(super) fn day_of(row: &[u8]) -> Result<(Date, &[u8]), StoreError> {
     let cut = || StoreError::Corrupt("a row of keys was cut".to_owned());
     let (day, sealed) = row.split_at_checked(DAY_BYTES).ok_or_else(cut)?;
     let day = std::str::from_utf8(day).map_err(|_| cut())?;

@@ -14,14 +14,14 @@ mod renewal;
 mod tables;
 
 pub use disclosure::Recipient;
-pub use keys::Day;
 pub use order::{Order, OrderSignature};
 pub use record::{Disclosure, Hold, Kind, NotListed, Person, Record, RecordHead};
 pub use tables::{Row, Swap, Tables, open as open_tables};
 
 use keys::{PurposeKey, SubjectKeys, TableKey};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use strongroom_domain::{ClientId, Digest, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_api::failure::Failure;
+use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, subjects::Purpose};
 use strongroom_job_worker::StepError;
 use strongroom_secrets::{DisposableKeys, Secret};
 use uuid::Uuid;
@@ -66,6 +66,17 @@ impl From<StoreError> for StepError {
             StoreError::Unavailable(_) | StoreError::Stale => Self::Unavailable(reason),
             // The log isn't damaged, so other jobs go on.
             StoreError::Refused(_) | StoreError::Corrupt(_) => Self::Failed(reason),
+        }
+    }
+}
+
+impl From<StoreError> for Failure {
+    fn from(error: StoreError) -> Self {
+        let reason = error.to_string();
+        match error {
+            StoreError::Refused(_) => Self::Malformed(reason),
+            StoreError::Unavailable(_) | StoreError::Stale => Self::Unavailable(reason),
+            StoreError::Corrupt(_) => Self::Corrupt(reason),
         }
     }
 }
@@ -335,7 +346,7 @@ impl Inner {
             self.table_keys = TableKey::all(wrapping, &mut *self.tables)?;
         }
         if self.table_keys.is_empty() {
-            self.add_table_key(wrapping, Day::of(self.opened_at))?;
+            self.add_table_key(wrapping, Date::of(self.opened_at))?;
         }
         while let Some((subject, purpose, at)) = self.pending_erasures.last().copied() {
             self.erase(subject, purpose, at)?;

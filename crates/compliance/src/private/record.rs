@@ -4,7 +4,7 @@ use super::StoreError;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_domain::{Digest, SubjectId, Timestamp, subjects::Purpose};
+use strongroom_domain::{Digest, PersonId, SubjectId, Timestamp, subjects::Purpose};
 use strongroom_ledger::record_commitment;
 use strongroom_secrets::Secret;
 
@@ -29,6 +29,9 @@ pub struct RecordHead {
     /// The file name of a document.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
+    /// The machine of the charter that sent it. `None` if a person or this server stored it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub machine: Option<PersonId>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,8 +56,8 @@ pub enum Kind {
     Message,
     /// What people know about a suspicion: an [`Entry`](crate::cases::Entry) in JSON.
     Case,
-    /// Who read personal data, or a record that was added to a case: a [`Noted`](crate::journal::Noted) in JSON. Also a
-    /// line in a person's list of [`cases`](crate::cases).
+    /// Who read or sent personal data, or a record that was added to a case: a [`Noted`](crate::journal::Noted) in JSON.
+    /// Also a line in a person's list of [`cases`](crate::cases).
     Journal,
 }
 
@@ -113,7 +116,10 @@ impl Record {
     ) -> Result<Self, StoreError> {
         let content = serde_json::to_vec(content);
         let content = content.map_err(|error| StoreError::Refused(error.to_string()))?;
-        Ok(Self { head: RecordHead { subject, purpose, kind, at, file: None }, content })
+        Ok(Self {
+            head: RecordHead { subject, purpose, kind, at, file: None, machine: None },
+            content,
+        })
     }
 
     /// Reads the content of a record that is JSON. The error is logged, so it doesn't quote anything.

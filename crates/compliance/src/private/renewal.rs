@@ -19,9 +19,9 @@
 
 use super::{
     Inner, ROW_BATCH, SUBJECT_KEYS, Store, StoreError, Swap,
-    keys::{CURRENT, Day, SubjectKeys, TABLE_KEYS, TableKey, day_of, wrap_failed},
+    keys::{CURRENT, SubjectKeys, TABLE_KEYS, TableKey, day_of, wrap_failed},
 };
-use strongroom_domain::{Timestamp, subjects::Purpose};
+use strongroom_domain::{Date, Timestamp, subjects::Purpose};
 use strongroom_secrets::DisposableKeys;
 
 /// A table key is replaced after so many days.
@@ -40,7 +40,7 @@ impl Inner {
     pub(super) fn add_table_key(
         &mut self,
         wrapping: &dyn DisposableKeys,
-        day: Day,
+        day: Date,
     ) -> Result<(), StoreError> {
         let before = self.table_keys.last().map(|key| key.day.to_string().into_bytes());
         // A crash here leaves a wrapping key that encrypts nothing. It is destroyed like the others.
@@ -59,13 +59,13 @@ impl Inner {
 
 impl Store {
     /// The day of the newest table key.
-    pub fn day(&self) -> Result<Day, StoreError> {
+    pub fn day(&self) -> Result<Date, StoreError> {
         self.with_keys(|inner| Ok(inner.newest_key()?.day))
     }
 
     /// Begins to replace the table key if it is a week old. Returns whether older ones are still in use.
     pub fn renew(&self, now: Timestamp) -> Result<bool, StoreError> {
-        let today = Day::of(now);
+        let today = Date::of(now);
         self.with_keys(|inner| {
             let is_changing = inner.table_keys.len() > 1;
             if is_changing || today < inner.newest_key()?.day.plus(TABLE_KEY_DAYS) {
@@ -128,11 +128,11 @@ impl Store {
     /// change.
     pub fn destroy_old(
         &self,
-        tested: Option<Day>,
-        destroyed_before: Day,
+        tested: Option<Date>,
+        destroyed_before: Date,
         now: Timestamp,
-    ) -> Result<Option<Day>, StoreError> {
-        let today = Day::of(now);
+    ) -> Result<Option<Date>, StoreError> {
+        let today = Date::of(now);
         let oldest_in_use =
             self.with_keys(|inner| Ok(inner.table_keys.first().map_or(today, |key| key.day)))?;
         let oldest_allowed = today.minus(WRAPPING_KEY_DAYS);

@@ -12,13 +12,13 @@ use crate::{
     Custody,
     custody::ANSWER_VALIDITY_S,
     people,
-    private::{Day, GENERAL, Kind, Person, Record, RecordHead, Store, StoreError},
+    private::{GENERAL, Kind, Person, Record, RecordHead, Store, StoreError},
 };
 use futures::future::BoxFuture;
 use serde::Serialize;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Address, ClearanceStatus, ClientId, Digest, Network, State, Stream, SubjectId,
+    Address, ClearanceStatus, ClientId, Date, Digest, Network, State, Stream, SubjectId,
     charter::Role,
     clearance::{About, Check, Clearance, Party, Verdict},
     clearance_status,
@@ -48,7 +48,7 @@ pub struct Question {
 
 impl Question {
     /// A service can answer from memory if it knows the id. So each question has its own, and another one tomorrow.
-    fn new(about: &About, query: ScreeningQuery, today: Day) -> Self {
+    fn new(about: &About, query: ScreeningQuery, today: Date) -> Self {
         let query_hash = Digest::of(format!("{query:?}").as_bytes()).to_string();
         let query_id = query_hash.get(..16).unwrap_or_default();
         Self { id: format!("{}-{today}-{query_id}", about.id()), about: query }
@@ -193,7 +193,7 @@ impl Screening {
         let mut worst = ScreeningOutcome::Clear;
         let mut findings = Vec::new();
         let queries = queries.into_iter().filter(|query| service.knows(query));
-        let today = Day::of(self.custody.now());
+        let today = Date::of(self.custody.now());
         for query in queries {
             let question = Question::new(about, query, today);
             let finding = service.ask(&question).await;
@@ -280,7 +280,14 @@ impl Job for Screening {
         let (outcome, findings) = self.ask(&name, service, about, queries).await?;
         let now = self.custody.now();
         let purpose = Purpose::TravelRule;
-        let head = RecordHead { subject, purpose, kind: Kind::Finding, at: now, file: None };
+        let head = RecordHead {
+            subject,
+            purpose,
+            kind: Kind::Finding,
+            at: now,
+            file: None,
+            machine: None,
+        };
         let content: Vec<_> = findings.into_iter().map(|finding| finding.raw).collect();
         let record = Record { head, content: content.join(&b'\n') };
         // Not under the general topic: that is read for each payment, and there will be many findings.
@@ -308,14 +315,14 @@ impl Job for Screening {
 
 #[cfg(test)]
 mod tests {
-    use super::{About, BTreeSet, Day, Person, Question, ScreeningQuery};
+    use super::{About, BTreeSet, Date, Person, Question, ScreeningQuery};
     use strongroom_domain::{Timestamp, TransferId};
     use uuid::Uuid;
 
     /// A service that remembers its answers would otherwise clear a person because of another one.
     #[test]
     fn each_question_has_its_own_id_every_day() {
-        let today = Day::of(Timestamp::EPOCH);
+        let today = Date::of(Timestamp::EPOCH);
         let id = |name: &str, day| {
             let person = Person { names: vec![name.to_owned()], ..Person::default() };
             let query = ScreeningQuery::Name { person, cleared_entries: BTreeSet::new() };

@@ -18,7 +18,7 @@ use tokio::{net::TcpListener, sync::watch, task::JoinSet, time::timeout};
 
 use self::{config::ServiceConfig, log_watch::LogWatch, site::SiteParts};
 use crate::{
-    Lists, NameIndex, NameWatch, PersonalDataJob,
+    Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
     pages::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
     travel::{TravelRule, TravelRuleService},
@@ -125,22 +125,25 @@ async fn run(
     let mut worker = log_watch.start().await.map_err(failed)?;
     worker.start(lists);
     worker.start(personal_data);
-    worker.start(names);
+    let new_names = worker.start(names);
     worker.start(screening);
     let (stop, stopping) = watch::channel(false);
     let mut serving = JoinSet::new();
-    let listener = listen(address).await?;
-    let stopped = stopping.clone();
-    tracing::info!(%address, "serving pages for compliance officers");
-    serving.spawn(async move {
-        site::serve(listener, site, stopped).await;
-        Ok(())
-    });
+    let mut travel_tasks = None;
     if let Some((address, office)) = travel {
         let listener = listen(address).await?;
         let tasks = worker.start(TravelRule(office.clone()));
-        serving.spawn(travel::serve(listener, office, tasks, stopping));
+        travel_tasks = Some(tasks.clone());
+        serving.spawn(travel::serve(listener, office, tasks, stopping.clone()));
     }
+    let Site { entrance, custody, store, ids, folder, .. } = site.clone();
+    let intake = Intake { entrance, custody, store, ids, folder, new_names, travel_tasks };
+    let listener = listen(address).await?;
+    tracing::info!(%address, "serving pages for compliance officers");
+    serving.spawn(async move {
+        site::serve(listener, site, intake, stopping).await;
+        Ok(())
+    });
     let handle = worker.handle();
     let ended = tokio::select! {
         reason = handle.failed() => Err(failed(reason)),

@@ -18,7 +18,7 @@ use strongroom_store::{LogLocation, Options};
 use tokio::{net::TcpListener, sync::watch};
 
 use crate::{
-    Custody,
+    Custody, Intake,
     pages::{Site, router},
     private::Store,
     travel::Ids,
@@ -108,10 +108,15 @@ impl PagesConfig {
     }
 }
 
-/// Serves until `stop` is true.
-pub(crate) async fn serve(listener: TcpListener, site: Site, stop: watch::Receiver<bool>) {
+/// Serves the pages and the requests of machines until `stop` is true.
+pub(crate) async fn serve(
+    listener: TcpListener,
+    site: Site,
+    intake: Intake,
+    stop: watch::Receiver<bool>,
+) {
     let proxies = site.entrance.sign_in.proxies().to_vec();
-    let (_routes, router) = watch::channel(router(site));
+    let (_routes, router) = watch::channel(router(site).merge(intake.router()));
     let serving = Serving { listener, router, proxies, limits: Limits::default(), tls: None };
     serving.run(stop).await;
 }

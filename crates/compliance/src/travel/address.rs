@@ -1,13 +1,12 @@
 //! Travel addresses, by which other institutions send messages, and the ids of mailboxes in them. Nobody can guess
 //! these ids.
 
-use crate::private::Day;
 use hmac::{Hmac, Mac as _};
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::Sha256;
 use std::path::Path;
 use strongroom_domain::{
-    Address, ClientId, Digest, Network, PersonId, SubjectId, clearance::About,
+    Address, ClientId, Date, Digest, Network, PersonId, SubjectId, clearance::About,
 };
 use strongroom_secrets::{DurableFileError, Existing, Secret, read_secret, write_durably};
 use uuid::Uuid;
@@ -131,7 +130,7 @@ impl Ids {
     }
 
     /// The subject that has the journal's records of a day.
-    pub(crate) fn journal(&self, day: Day) -> SubjectId {
+    pub(crate) fn journal(&self, day: Date) -> SubjectId {
         self.of(&["journal", &day.to_string()])
     }
 

@@ -8,10 +8,10 @@ use super::{
 };
 use crate::{
     people,
-    private::{Store, StoreError},
+    private::{Person, Store, StoreError},
 };
 use rand::{Rng as _, rngs::OsRng};
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{fs, path::Path};
 use strongroom_chains::{least_payment, messages};
@@ -61,6 +61,50 @@ fn refuse<T>(reason: impl Into<String>) -> Result<T, StoreError> {
     Err(StoreError::Refused(reason.into()))
 }
 
+/// The person behind an address that a client pays, as a command or a machine says it.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct PayeeRequest {
+    pub network: Network,
+    /// The caller must bring it into its canonical spelling.
+    pub address: Address,
+    /// The payee. Not needed with `own`.
+    pub person: Option<Person>,
+    /// Whether the client has the address's key.
+    #[serde(default)]
+    pub own: bool,
+    /// The travel address that the payee got from their institution.
+    pub travel_address: Option<String>,
+    /// An institution that takes no messages.
+    pub contact: Option<String>,
+}
+
+impl PayeeRequest {
+    /// Checks the request, and adds the client's names if the address is their own.
+    pub fn payee(self, store: &Store, client: ClientId) -> Result<Payee, StoreError> {
+        let Self { network, address, person, own, travel_address, contact } = self;
+        let holder = match (own, travel_address, contact) {
+            (true, None, None) => Holder::Client,
+            (false, None, None) => Holder::Payee,
+            (false, Some(to), None) => match to.parse::<TravelAddress>() {
+                Ok(_) => Holder::Institution(to),
+                Err(wrong) => return refuse(wrong.to_string()),
+            },
+            (false, None, Some(contact)) => Holder::Contact(contact),
+            _ => return refuse("use only one of `own`, `travel_address` and `contact`"),
+        };
+        let person = match person {
+            None if own => people(store, client.into())?.0.into_iter().next(),
+            named => named,
+        };
+        match person.filter(|person| !person.names.is_empty()) {
+            Some(person) => Ok(Payee { network, address, person, holder }),
+            None if own => refuse("nobody has stored who the client is: do that first"),
+            None => refuse("whoever is paid needs a name"),
+        }
+    }
+}
+
 impl Desk<'_> {
     fn mailbox(&self, (client, network, address): Paid<'_>) -> SubjectId {
         self.ids.payee(client, network, address)
@@ -73,14 +117,6 @@ impl Desk<'_> {
 
     /// Stores who is behind an address that a client pays. It counts for all later transfers there.
     pub fn name(&self, client: ClientId, payee: Payee) -> Result<Digest, StoreError> {
-        if let Holder::Institution(to) = &payee.holder
-            && let Err(wrong) = to.parse::<TravelAddress>()
-        {
-            return refuse(wrong.to_string());
-        }
-        if payee.person.names.is_empty() {
-            return refuse("whoever is paid needs a name");
-        }
         let network = payee.network;
         let address = payee.address.clone();
         self.note((client, network, &address), &Message::Payee(payee))
@@ -187,9 +223,8 @@ impl Desk<'_> {
                 return None;
             }
             let identities = ivms101::read(&inquiry.identities).ok();
-            let names_of = |people: Vec<crate::private::Person>| {
-                people.into_iter().flat_map(|person| person.names).collect()
-            };
+            let names_of =
+                |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
             let (payers, beneficiaries) = identities
                 .map(|identities| {
                     (names_of(identities.originators), names_of(identities.beneficiaries))

@@ -18,7 +18,7 @@ mod transfers;
 mod trp;
 
 pub use address::{Ids, NoTravelAddress, TravelAddress};
-pub use desk::{Desk, Paid, Question};
+pub use desk::{Desk, Paid, PayeeRequest, Question};
 pub use inbox::Answer;
 pub use ivms101::{Institution, Ivms101Error};
 pub use job::{Task, TravelRule};

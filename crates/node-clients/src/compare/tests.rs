@@ -89,6 +89,7 @@ impl WalletLog {
             destination: "rltc1qpayee".parse().unwrap(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: ACCOUNT,
             amount: Amount::new(1),
             fee_cap: Amount::new(1),

@@ -51,7 +51,10 @@ struct Office {
 
 impl Office {
     async fn new() -> Self {
-        let book = Book::written().await;
+        Self::supervising(Book::written().await)
+    }
+
+    fn supervising(book: Book) -> Self {
         let pairs = book.pairs();
         let genesis = leaf_hash(&pairs[0].entry).to_string();
         Self { book, pairs, genesis, database: cluster().database() }
@@ -115,6 +118,17 @@ async fn an_answer_names_the_log_that_it_is_computed_from() {
     let ask = ["query", "SELECT 1", "--at", &later, "--database", &office.database];
     let (exit_code, output) = run(&ask);
     assert!(exit_code != 0 && output.contains("has the entries 1 to"), "{output}");
+}
+
+#[tokio::test]
+async fn a_booking_changes_positions_and_is_among_the_movements() {
+    let office = Office::supervising(Book::with_booking().await);
+    let (exit_code, output) = office.reads(&office.pairs, &[]);
+    assert_eq!(exit_code, 0, "{output}");
+    let owed = "SELECT amount FROM positions WHERE asset = 'litecoin-regtest/ltc'";
+    assert_eq!(office.asks(owed, &[]), ["300", "699700", "amount"]);
+    let booked = "SELECT kind, amount, approvals_given FROM movements WHERE kind LIKE 'booked%'";
+    assert_eq!(office.asks(booked, &[])[..2], ["booked-in,300,2", "booked-out,300,2"]);
 }
 
 /// The same institution, founded a moment later: a valid log with the same keys and another

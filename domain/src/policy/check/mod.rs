@@ -4,6 +4,7 @@
 use super::{
     Destination, Kind, Policy, PolicyRule, PriceSource, Requirement, Scope, Threshold, Upkeep,
     Visits,
+    rules::{check_requirements, is_quorum},
 };
 use crate::{Asset, Network, Refusal, Rule, Token, statement};
 use std::collections::BTreeSet;
@@ -44,7 +45,18 @@ impl Policy {
                 Refusal::new(kind, format!("rule {}: {reason}", rule.id))
             })?;
         }
+        self.check_bookings()?;
         self.check_anybody()
+    }
+
+    fn check_bookings(&self) -> Result<(), Refusal> {
+        check_requirements(&self.bookings).map_err(|Refusal { rule, reason }| {
+            Refusal::new(rule, format!("bookings: {reason}"))
+        })?;
+        if self.bookings.is_empty() || is_quorum(&self.bookings) {
+            return Ok(());
+        }
+        invalid("bookings: two or more must approve")
     }
 
     /// Refuses a policy that doesn't fit into an entry of the log, before anybody is asked about it.
@@ -61,15 +73,11 @@ impl Policy {
         ))
     }
 
-    /// Checks that the allowlist has the destination `any` only on networks where a node of ours pays, and only
-    /// if a limit over time says how much.
+    /// Checks that the allowlist has the destination `any` only if a limit over time says how much can be paid.
     fn check_anybody(&self) -> Result<(), Refusal> {
         for Destination { network, .. } in
             self.destinations.iter().filter(|destination| destination.address.is_any())
         {
-            if !network.has_own_node() {
-                return invalid(format!("the allowlist can't have `any` on {network}"));
-            }
             let network_scope = Scope { networks: [*network].into(), ..Scope::default() };
             if !self.limits(&network_scope, None) {
                 return invalid(format!(

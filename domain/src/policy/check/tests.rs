@@ -135,7 +135,7 @@ fn an_admitted_token_can_only_be_closed() {
 }
 
 #[test]
-fn only_our_own_node_may_pay_everybody_within_a_limit_over_time() {
+fn everybody_can_be_paid_only_within_a_limit_over_time() {
     let allows_over =
         |window_s, network: Network, (limited, per, most): (Network, LimitPer, VelocityLimit)| {
             let mut policy = sound();
@@ -157,7 +157,8 @@ fn only_our_own_node_may_pay_everybody_within_a_limit_over_time() {
     assert!(!allows(ours, (ours, LimitPer::Destination, sum)), "others can be paid as much again");
     assert!(!allows(ours, (ours, LimitPer::Wallet, ONE)), "of any amount");
     assert!(!allows_over(60, ours, (ours, LimitPer::Wallet, sum)), "as much again each minute");
-    assert!(!allows(LTC.network(), (LTC.network(), LimitPer::Wallet, value)));
+    assert!(allows(LTC.network(), (LTC.network(), LimitPer::Wallet, value)));
+    assert!(!allows(LTC.network(), (ours, LimitPer::Wallet, value)), "limited elsewhere");
 }
 
 #[test]

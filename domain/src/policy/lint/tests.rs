@@ -106,11 +106,7 @@ fn a_quorum_that_the_people_cannot_meet_is_found() {
 
 #[test]
 fn a_permit_without_a_limit_is_a_hole() {
-    for (rule, told) in [
-        ("c-fee", "no rule limits the fee"),
-        ("g-day", "goes out over time"),
-        ("h-tiers", "one transfer may pay"),
-    ] {
+    for (rule, told) in [("c-fee", "no rule limits the fee"), ("g-day", "goes out over time")] {
         let mut policy = clean([]);
         policy.rules.retain(|other| other.id != label(rule));
         let findings = lint(&policy, &World::new().groups);
@@ -125,6 +121,18 @@ fn a_permit_without_a_limit_is_a_hole() {
     everything.rules[0].scope = Scope::default();
     assert!(found(&everything).iter().all(|(_, kind)| *kind == FindingKind::Hole));
     assert!(!found(&everything).is_empty());
+}
+
+#[test]
+fn a_limit_for_each_wallet_also_limits_each_transfer() {
+    let without_tiers = |per| {
+        let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
+        let mut policy = clean([rule("x-day", Velocity { window_s: DAY, per, most })]);
+        policy.rules.retain(|other| other.id != label("g-day") && other.id != label("h-tiers"));
+        policy
+    };
+    assert_eq!(found(&without_tiers(LimitPer::Wallet)), []);
+    finds(&without_tiers(LimitPer::Destination), "a-permit", FindingKind::Hole);
 }
 
 /// Returns the names of the holes that concern observers.

@@ -60,7 +60,7 @@ pub(super) fn describe(require: &[Requirement], if_empty: &str) -> String {
 }
 
 /// Checks that each group is named once, and asked for 1 to 10 approvals.
-pub(super) fn check_requirements(require: &[Requirement]) -> Result<(), Refusal> {
+pub(in crate::policy) fn check_requirements(require: &[Requirement]) -> Result<(), Refusal> {
     let groups: BTreeSet<_> = require.iter().map(|requirement| &requirement.group).collect();
     if groups.len() != require.len() {
         return check::invalid("it names a group twice");
@@ -79,7 +79,7 @@ pub(in crate::policy) fn is_quorum(require: &[Requirement]) -> bool {
 
 /// Whether each group is asked for at least as many approvals. If the old rule asked for fewer than a
 /// quorum needs, it let nothing pass, so any other requirement could let more pass.
-pub(super) fn asks_more(new: &[Requirement], old: &[Requirement]) -> bool {
+pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> bool {
     let kept = |old: &Requirement| {
         new.iter().any(|now| now.group == old.group && now.approvals >= old.approvals)
     };

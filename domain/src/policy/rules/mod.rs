@@ -16,7 +16,7 @@ mod tiers;
 mod velocity;
 mod wallet_ceiling;
 
-pub(super) use approvals::is_quorum;
+pub(super) use approvals::{asks_more, check_requirements, is_quorum};
 pub use cleared::{ArrivedDeposit, MAX_CLEARANCE_S};
 pub use hours::Day;
 pub use on_compromise::OnCompromise;

@@ -79,7 +79,9 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
         if !has_rule(Kind::Velocity) {
             reasons.push(format!("no rule{whose} limits how much {asset} goes out over time"));
         }
-        if !has_rule(Kind::Tiers) && !has_rule(Kind::WalletCeiling) {
+        // One transfer can't pay more than its wallet may pay over time.
+        let is_limited = policy.limits(&rule.scope, Some(asset));
+        if !is_limited && !has_rule(Kind::Tiers) && !has_rule(Kind::WalletCeiling) {
             reasons.push(format!("no rule{whose} limits how much {asset} one transfer may pay"));
         }
     }

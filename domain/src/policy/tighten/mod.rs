@@ -1,7 +1,10 @@
 //! Decides whether a policy is stricter than the one in force, so that one officer may put it in
 //! force at once. If in doubt, it counts as looser.
 
-use super::{Demand, Destination, Kind, Policy, PolicyRule, RuleKind, Upkeep, rules::is_quorum};
+use super::{
+    Demand, Destination, Kind, Policy, PolicyRule, RuleKind, Upkeep,
+    rules::{asks_more, is_quorum},
+};
 use crate::{Amount, Asset, Network, Refusal, Rule, Token};
 use std::collections::BTreeSet;
 
@@ -55,6 +58,9 @@ impl Policy {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
         }
         self.upkeep_tightens(old)?;
+        if !self.bookings.is_empty() && !asks_more(&self.bookings, &old.bookings) {
+            return looser("bookings are new, or need fewer approvals");
+        }
         if self.proposal_lifetime_s > old.proposal_lifetime_s {
             return looser("proposals stay open longer");
         }

@@ -4,6 +4,7 @@
 mod abandon;
 mod accept_list;
 mod admit_counterparty;
+mod book;
 mod change_key;
 mod clearance;
 mod confirm_on_chain;
@@ -25,6 +26,8 @@ mod withhold;
 
 pub use abandon::{Abandon, ForeignTransaction};
 pub use accept_list::AcceptList;
+pub use book::Booking;
+pub(crate) use book::booking_quorums;
 pub use clearance::ProposedClearance;
 pub use confirm_on_chain::ConfirmOnChain;
 pub use credit_difference::CreditDifference;
@@ -102,9 +105,10 @@ macro_rules! proposal_kinds {
 
 proposal_kinds! {
     // The name in the log, the type of the question, the roles that may ask it, and the list of the charter's
-    // governance that says who decides. The policy says who decides about transfers, so the list in their row isn't
-    // used.
+    // governance that says who decides. The policy says who decides about transfers and bookings, so the list in their
+    // rows isn't used.
     "transfer" = Transfer(ProposedTransfer), [Initiator] => release;
+    "book" = Book(Booking), [Initiator] => release;
     "key-ceremony" = KeyCeremony(KeyCeremony), [Initiator, KeyCustodian] => keys;
     "policy-change" = PolicyChange(Policy), [Initiator, Compliance, Officer] => policy;
     "people" = People(PeopleChange), [Administrator, Initiator, Officer] => people;

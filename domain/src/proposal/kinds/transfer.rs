@@ -2,7 +2,7 @@
 
 use super::{ApprovedProposal, Question};
 use crate::{
-    Aggregate as _, Amount, Intent, PaymentRequest, Refusal, Rule, State, Stream, Timestamp,
+    Aggregate as _, Amount, Date, Intent, PaymentRequest, Refusal, Rule, State, Stream, Timestamp,
     TransferId,
     aggregate::existing_or_new,
     charter::CharterInForce,
@@ -40,6 +40,8 @@ pub enum Unusual {
         /// The highest amount until now.
         so_far: Amount,
     },
+    /// It was paid before, but without being on the allowlist itself. So the amounts are forgotten, and may have been tiny.
+    UnknownAmounts,
     /// The destination came onto the allowlist recently.
     NewDestination { since: Timestamp },
 }
@@ -91,6 +93,8 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
     });
     let (token, fees_from) = token_and_fee_payer(state, names, intent);
     let client = labelled_client(state, names, intent);
+    let order = intent.reference.as_ref().zip(intent.ordered());
+    let order = order.map_or_else(String::new, |(reference, day)| order_lines(reference, day));
     format!(
         "PAY           {}\n\
          {token}\
@@ -105,6 +109,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
          From wallet:  {}\n\
          For account:  {}\n\
          {client}\
+         {order}\
          Transfer:     {}\n",
         quantity(state, intent.amount, intent.asset),
         least_arrival(state, intent),
@@ -115,6 +120,11 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         names.id(Labelled::Account(intent.account)),
         intent.transfer,
     )
+}
+
+/// The maker has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
+pub(super) fn order_lines(reference: &Label, ordered: Date) -> String {
+    format!("Reference:    \"{reference}\"\nOrdered on:   {ordered}\n")
 }
 
 /// Returns a line about the token, and one about who pays the network. The first has the whole
@@ -161,6 +171,10 @@ fn unusual_facts(state: &State, intent: &Intent, unusual: &[Unusual]) -> String 
                 "more than was ever paid to this destination, {} at most",
                 quantity(state, *so_far, intent.asset.without_item())
             ),
+            Unusual::UnknownAmounts => {
+                "no quorum had listed this destination when it was paid, perhaps much less"
+                    .to_owned()
+            }
             Unusual::NewDestination { since } => {
                 format!("the destination is on the allowlist only since {since}")
             }

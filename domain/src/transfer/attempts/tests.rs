@@ -78,6 +78,7 @@ fn attempted() -> Vec<TransferEvent> {
         destination: "rltc1qexchange".parse().expect("an address"),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: crate::AccountId(Uuid::from_u128(4)),
         fee_cap: CAP,
     };

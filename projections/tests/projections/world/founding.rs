@@ -52,6 +52,7 @@ impl World {
             version,
             destinations: vec![to(LTC, "exchange-ltc"), to(ETH, "exchange-eth")],
             confirmations: [LTC, ETH].map(|side| (side.network, 2)).into(),
+            bookings: shared::board(2),
             proposal_lifetime_s: 86_400,
             ..shared::policy([LTC, ETH].map(|side| (side.asset(), 10_u128.pow(17))))
         }

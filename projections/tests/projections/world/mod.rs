@@ -16,11 +16,12 @@ use std::sync::{
     atomic::{AtomicU64, Ordering},
 };
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, DepositId,
-    Digest, Event, Intent, KeyId, LogId, Network, PersonId, ProposalId, Recorded, Refusal,
-    SignerId, Spends, State, Stream, Timestamp, TransferId, WalletId, decide,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, Date,
+    DepositId, Digest, Event, Intent, KeyId, LogId, Network, PersonId, ProposalId, Recorded,
+    Refusal, SignerId, Spends, State, Stream, Timestamp, TransferId, WalletId, decide,
     deposit::{BlockRef, DepositSeen, Origin},
     key::{CeremonyPlan, Confirmed, Protocol, Proven, RoundPublished},
+    proposal::{Booking, Subject},
     proposal_context,
     statement::{self, Answer},
     transfer::{self, Abstention, AttemptAuthorised, AttemptRefused},
@@ -85,7 +86,15 @@ pub(crate) fn signer(n: u8) -> SignerId {
     SignerId(Uuid::from_u128(0x400 + u128::from(n)))
 }
 
+/// The number of the only transfer that has a reference. It pays in LTC, on the house's first day.
+pub(crate) const ORDER: u8 = 211;
+const REFERENCE: &str = "payout-4711";
+
 pub(crate) fn transfer(n: u8) -> TransferId {
+    if n == ORDER {
+        let day = "2026-11-22".parse().unwrap();
+        return TransferId::ordered(LTC.account(), &shared::label(REFERENCE), day);
+    }
     TransferId(Uuid::from_u128(0x500 + u128::from(n)))
 }
 
@@ -275,6 +284,38 @@ impl World {
         self.act(Command::AnswerProposal { proposal, answer, approver, key, evidence }).await
     }
 
+    /// Opens an account in LTC for the other client with this number.
+    pub(crate) async fn open_for_another_client(&mut self, n: u8) -> AccountId {
+        let account = AccountId(Uuid::from_u128(0xc000 + u128::from(n)));
+        let client = ClientId(Uuid::from_u128(0xd000 + u128::from(n)));
+        let open = Command::OpenAccount { account, client, asset: LTC.asset(), person: MAKER };
+        self.act(open).await.unwrap();
+        account
+    }
+
+    /// Proposes a booking that is ordered today, and approves it.
+    pub(crate) async fn book(
+        &mut self,
+        reference: &str,
+        from: &[(AccountId, u128)],
+        to: &[(AccountId, u128)],
+    ) -> ProposalId {
+        let part = |part: &(AccountId, u128)| (part.0, Amount::new(part.1));
+        let subject = Subject::Book(Booking {
+            reference: shared::label(reference),
+            ordered: Date::of(self.now()),
+            from: from.iter().map(part).collect(),
+            to: to.iter().map(part).collect(),
+        });
+        let proposal = subject.proposal_id().unwrap();
+        let expires_at = self.now().plus_seconds(600);
+        self.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await.unwrap();
+        for approver in 0..2 {
+            self.answer(proposal, approver, Answer::Approve).await.unwrap();
+        }
+        proposal
+    }
+
     pub(crate) fn deposit_id(side: Side, n: u8) -> DepositId {
         DepositId::of(side.network, &place_of(side, n))
     }
@@ -311,6 +352,7 @@ impl World {
             destination: self.facts(side).destination.clone(),
             request: None,
             to_contract: false,
+            reference: (n == ORDER).then(|| shared::label(REFERENCE)),
             fees_from: side.account(),
             fee_cap: Amount::new(fee_cap),
         }

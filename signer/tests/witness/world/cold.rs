@@ -203,6 +203,7 @@ pub(crate) fn approved(log: &mut Log, valid_s: u64) -> Intent {
         destination: destination(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: ACCOUNT,
         fee_cap: Amount::new(100_000),
     };

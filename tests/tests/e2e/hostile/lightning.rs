@@ -189,6 +189,7 @@ fn pays(from: &Custody, to: Address, amount: u128) -> Intent {
         destination: to,
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: from.account,
         fee_cap: CAP,
     }

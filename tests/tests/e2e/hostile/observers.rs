@@ -340,6 +340,7 @@ fn retried_payment(forge: &mut Forge, tron: &Custody) -> (TransferId, Command) {
         destination: listed.address.clone(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: tron.account,
         fee_cap: Amount::new(2_000_000),
     };

@@ -6,7 +6,10 @@ use strongroom_domain::policy::{
     Allowlist, Day, Delay, Demand, Hours, PolicyRule, Scope, Velocity,
 };
 use strongroom_domain::protocol::{Order, Reply};
-use strongroom_domain::{Address, Command, Spends, Timestamp, TransferId};
+use strongroom_domain::{
+    Address, Amount, Command, Network, Spends, Timestamp, TransferId, policy::Destination,
+    policy::LimitPer, policy::VelocityLimit,
+};
 
 use super::catalogue::answers;
 use super::forge::clock;
@@ -68,6 +71,25 @@ fn the_cooling_off_begins_when_the_signer_reads_of_it() {
     assert!(matches!(link.ask(&then), Reply::Covered { .. }));
     commits(&link.commit(transfer, 1));
     world.pays(&custody);
+}
+
+#[test]
+fn the_cooling_off_of_any_counts_for_every_address() {
+    let root = tempfile::tempdir().unwrap();
+    let (mut world, custody, stranger) = governed_by(root.path(), two_hours_ago(), |policy| {
+        let is_second = |listed: &&mut Destination| listed.label == label("second");
+        policy.destinations.iter_mut().find(is_second).unwrap().address = "any".parse().unwrap();
+        policy.rules.push(of_second("cools", Allowlist { cooling_off_s: HOUR_S }));
+        let asset = Network::LITECOIN_REGTEST.native_asset();
+        let most = VelocityLimit::Amount { asset, units: Amount::new(1_000_000_000) };
+        let per = LimitPer::Wallet;
+        policy.rules.push(rule("a-day", Velocity { window_s: 24 * HOUR_S, per, most }));
+    });
+    world.forge.time = world.forge.time.plus_seconds(HOUR_S + 60);
+    let transfer = attempted(&mut world, &custody, &stranger);
+    world.forge.time = clock();
+    let reply = format!("{:?}", world.reader(0).commit(transfer, 1));
+    assert!(reply.contains("this signer received the destination late"), "{reply}");
 }
 
 /// Two payments that the limit of an hour allows, because two hours are between them. The hour in which a window

@@ -84,6 +84,7 @@ pub(super) fn sweep(forge: &Forge, old: &Custody, new: &Custody, coin: &Coin) ->
         destination: new.address(CHANGE),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: old.account,
         fee_cap: Amount::new(SWEEP_CAP),
     };
@@ -341,6 +342,7 @@ fn sweep_intent(old: &Custody, to: &Address) -> Intent {
         destination: to.clone(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: old.account,
         fee_cap: Amount::new(FEE_CAP),
     }

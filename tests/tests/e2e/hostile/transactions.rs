@@ -131,6 +131,7 @@ impl Custody {
             destination: forge.people.destinations[&self.network].clone(),
             request: None,
             to_contract: false,
+            reference: None,
             fees_from: self.account,
             fee_cap: Amount::new(fee_cap),
         }

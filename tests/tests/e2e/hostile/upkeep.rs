@@ -96,6 +96,7 @@ fn requested(custody: &Custody, from: AddressPath, to: Address) -> MoveRequested
         destination: to,
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: custody.account,
         fee_cap: Amount::new(CAP),
     };

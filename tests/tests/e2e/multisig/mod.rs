@@ -264,6 +264,7 @@ fn propose(house: &House, txid: &str, elsewhere: &str) -> Bytes {
         destination: elsewhere.parse().unwrap(),
         request: None,
         to_contract: false,
+        reference: None,
         fees_from: id.parse().unwrap(),
         fee_cap: amount(10_000),
     };

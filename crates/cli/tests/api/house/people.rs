@@ -114,7 +114,7 @@ impl House {
 
 /// Lets Ian propose something, and a quorum approve it.
 pub(crate) async fn approve(bus: &Bus, subject: Subject) -> ProposalId {
-    let proposal = ProposalId(Uuid::now_v7());
+    let proposal = subject.proposal_id().unwrap_or_else(|| ProposalId(Uuid::now_v7()));
     let maker = person("ian");
     let expires_at = bus.now().plus_seconds(600);
     let command = Command::Propose { proposal, subject, maker, expires_at };

@@ -1,0 +1,77 @@
+//! Statements of accounts, and a receipt for each of their lines. Their routes are in `rest`, because they answer with
+//! CSV and text.
+
+use serde::Serialize;
+use strongroom_domain::AccountId;
+use strongroom_projections::{ACCOUNTS, POSTINGS, Page, Row, StatementScope};
+use utoipa::ToSchema;
+
+use super::{Application, Caller, Failure, views};
+
+/// The money that an account received and paid on some days.
+#[derive(Clone, Debug, Serialize, ToSchema)]
+pub struct AccountStatement {
+    /// The account's id.
+    pub account: String,
+    /// The account's asset: a network and a currency on it.
+    pub asset: String,
+    /// The first day. Empty: since the account was opened.
+    pub from: Option<String>,
+    /// The last day. Empty: until now.
+    pub to: Option<String>,
+    /// The balance before the first day.
+    pub opening: String,
+    /// The balance after the last day, also if more pages follow.
+    pub closing: String,
+    /// The changes of the balance, oldest first unless `newest_first` is set.
+    #[schema(value_type = Vec<views::Posting>)]
+    pub lines: Vec<Row>,
+    /// If there are more lines: the value of `after` that returns them.
+    pub next: Option<u64>,
+}
+
+impl Application {
+    /// Returns a page of an account's statement, if the caller may see the account.
+    pub async fn account_statement(
+        &self,
+        caller: &Caller,
+        scope: StatementScope,
+        page: Page,
+    ) -> Result<AccountStatement, Failure> {
+        if scope.from.zip(scope.to).is_some_and(|(from, to)| from > to) {
+            return Err(Failure::Malformed("`from` can't be later than `to`".to_owned()));
+        }
+        let account = self.row(caller, &ACCOUNTS, scope.account).await?;
+        let mut statement = self.read(move |view| view.statement(scope, page)).await?;
+        for line in &mut statement.lines {
+            self.add_fields(&POSTINGS, line)?;
+        }
+        Ok(AccountStatement {
+            account: scope.account.to_string(),
+            asset: account.text("asset").to_owned(),
+            from: scope.from.map(String::from),
+            to: scope.to.map(String::from),
+            opening: statement.opening.to_string(),
+            closing: statement.closing.to_string(),
+            lines: statement.lines,
+            next: statement.next,
+        })
+    }
+
+    /// Returns a receipt that shows only a posting's event, if the caller may see its account. The entry's command and
+    /// its other events can be about other clients.
+    pub async fn posting_receipt(
+        &self,
+        caller: &Caller,
+        position: u64,
+        number: usize,
+    ) -> Result<String, Failure> {
+        let missing =
+            || Failure::NotFound { what: "posting", id: format!("{number} of entry {position}") };
+        let posting = self.read(move |view| view.posting(position, number)).await?;
+        let posting = posting.ok_or_else(missing)?;
+        let account: AccountId = self.stop_if_corrupt(posting.read("account"))?;
+        Self::require_client(caller, self.client_of(account), missing)?;
+        self.receipt(position, Some(number)).await
+    }
+}

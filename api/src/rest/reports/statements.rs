@@ -1,0 +1,93 @@
+//! Statements of accounts in JSON or CSV, and the receipts of their lines.
+
+use axum::{
+    Json,
+    extract::State,
+    http::{HeaderMap, Uri, header::CONTENT_TYPE},
+    response::{IntoResponse, Response},
+};
+use serde::Deserialize;
+use strongroom_domain::{AccountId, Date};
+use strongroom_projections::{POSTINGS, StatementScope};
+use utoipa::IntoParams;
+
+use super::{Next, answer, wants_csv};
+use crate::{
+    application::{AccountStatement, Application, Paging},
+    caller::Caller,
+    rest::{
+        Problem, Problems,
+        body::{Id, QueryParameters},
+    },
+};
+
+/// The days and the page of a statement.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct ReadStatement {
+    /// The first day, in UTC. Default: since the account was opened.
+    #[param(value_type = Option<String>)]
+    from: Option<Date>,
+    /// The last day, in UTC. Default: until now.
+    #[param(value_type = Option<String>)]
+    to: Option<Date>,
+    /// The most lines to return: 1 to 500. Default: 100.
+    limit: Option<u32>,
+    /// Continues after this line: `next` of the answer before.
+    after: Option<u64>,
+    /// Begins with the newest line. Default: false.
+    newest_first: Option<bool>,
+}
+
+/// Returns an account's statement: its opening and closing balance, and every change between them.
+///
+/// With `Accept: text/csv` you get only the lines, and the header `Link` names the next page.
+#[utoipa::path(get, path = "/api/v1/accounts/{id}/statement", tag = "accounts",
+    params(("id" = uuid::Uuid, Path, description = "The account's id."), ReadStatement),
+    responses((status = 200, description = "The statement.",
+        content((AccountStatement = "application/json"), (String = "text/csv"))), Problems))]
+pub(in crate::rest) async fn account_statement(
+    State(application): State<Application>,
+    caller: Caller,
+    Id(account): Id<AccountId>,
+    uri: Uri,
+    headers: HeaderMap,
+    QueryParameters(query): QueryParameters<ReadStatement>,
+) -> Result<Response, Problem> {
+    let ReadStatement { from, to, limit, after, newest_first } = query;
+    let page = Paging { limit, after, newest_first }.page()?;
+    let scope = StatementScope { account, from, to };
+    let statement = application.account_statement(&caller, scope, page).await?;
+    if !wants_csv(&headers) {
+        return Ok(Json(statement).into_response());
+    }
+    let next = statement.next.map(|last| Next::new(last, &statement.lines, None));
+    Ok(answer(&POSTINGS, &statement.lines, next.as_ref(), &uri, &headers))
+}
+
+/// The posting among the events of an entry.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+pub(in crate::rest) struct PostingEvent {
+    /// The posting's `number`.
+    event: usize,
+}
+
+/// Returns the receipt of a posting: a proof that the log contains it (C2SP tlog-proof).
+///
+/// It shows no other event of the entry, so a client can get it. Each posting has this path in `receipt`.
+#[utoipa::path(get, path = "/api/v1/postings/{position}/receipt", tag = "postings",
+    params(("position" = u64, Path, description = "The posting's `position`."), PostingEvent),
+    responses((status = 200, description = "The receipt.", body = String,
+        content_type = "text/plain"), Problems))]
+pub(in crate::rest) async fn posting_receipt(
+    State(application): State<Application>,
+    caller: Caller,
+    Id(position): Id<u64>,
+    QueryParameters(posting): QueryParameters<PostingEvent>,
+) -> Result<impl IntoResponse, Problem> {
+    let text = application.posting_receipt(&caller, position, posting.event).await?;
+    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
+}

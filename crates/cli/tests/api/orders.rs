@@ -1,0 +1,203 @@
+//! The requests of an accounting system: payouts with a reference, bookings, and accounts of its clients.
+
+use serde_json::{Map, Value, json};
+use strongroom_commands::Request;
+use strongroom_domain::{Actor, Command, Date, proposal::Subject};
+use uuid::Uuid;
+
+use crate::{
+    attacks::token_for_one_client,
+    house::{House, Running, approve, payment, write_private},
+    telling::{SECRET, receiver},
+};
+
+fn today() -> Date {
+    Date::of(strongroom_api::clock::now())
+}
+
+/// A payout that takes more than half of the account's balance, with its fee.
+fn payout(house: &House) -> Value {
+    let mut body = payment(house.account, house.wallet, 50_000_000, &house.allowed);
+    body["reference"] = json!("payout-4711");
+    body["ordered"] = json!(today());
+    body
+}
+
+fn booking(from: &Value, to: &Value) -> Value {
+    let book = json!({ "reference": "trades", "ordered": today(), "from": from, "to": to });
+    json!({ "subject": { "book": book } })
+}
+
+/// A house whose policy lets two of the board approve bookings.
+fn booking_house() -> House {
+    let house = House::new();
+    house.with_bus(async |bus| {
+        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+        policy.version += 1;
+        policy.bookings = vec!["2 of board".parse().unwrap()];
+        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Saga)).await.unwrap();
+    });
+    house
+}
+
+async fn reach_quorum(house: &House, server: &Running, proposal: &str) {
+    for name in ["bob", "cyd"] {
+        let answer = server.signed(house, name, proposal).await;
+        let path = format!("/approvals/{proposal}");
+        let given = server.post(&house.token(name), &path, proposal, &answer).await;
+        assert_eq!(given.status, 200, "{given:?}");
+    }
+}
+
+/// The first payout leaves too little for a second one, but the refusal must not say that.
+#[tokio::test]
+async fn a_used_reference_names_its_transfer() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let body = payout(&house);
+    let first = server.post(&ian, "/transactions", "first", &body).await;
+    assert_eq!(first.status, 202, "{first:?}");
+    // The second round gets the stored refusal.
+    for path in ["/transactions", "/transactions", "/transactions/preview"] {
+        let second = server.post(&ian, path, "second", &body).await;
+        second.is_problem(422, "refused/id-taken");
+        assert_eq!(second.body["transaction"], first.body["transaction"]);
+    }
+    assert_eq!(server.post(&ian, "/transactions", "first", &body).await, first);
+    for field in ["reference", "ordered"] {
+        let mut half = body.clone();
+        half[field] = Value::Null;
+        server.post(&ian, "/transactions", field, &half).await.is_problem(400, "malformed");
+    }
+    server.stop().await;
+}
+
+/// This server has no node.
+#[tokio::test]
+async fn without_an_estimate_the_fee_cap_is_the_policys() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let policy = server.get(&ian, "/policy").await.body;
+    let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
+    let allowed = rules.find_map(|rule| rule.pointer("/demand/fee-cap/most")).unwrap();
+    let mut body = payout(&house);
+    body["fee_cap"] = Value::Null;
+    let preview = server.post(&ian, "/transactions/preview", "-", &body).await;
+    assert_eq!(&preview.body["fee_cap"], allowed, "{preview:?}");
+    assert!(preview.body["fee"].is_null() && preview.body["fee_unknown_reason"].is_string());
+    let requested = server.post(&ian, "/transactions", "t", &body).await;
+    let story = server.get(&ian, &format!("/transactions/{}", requested.text("transaction"))).await;
+    assert_eq!(&story.body["transaction"]["fee_cap"], allowed);
+    // If the fee comes out of a small amount, enough must be left for the payee.
+    let mut small = payment(house.account, house.wallet, 50_000, &house.allowed);
+    small["fee_cap"] = Value::Null;
+    small["includes_fee"] = json!(true);
+    let preview = server.post(&ian, "/transactions/preview", "-", &small).await;
+    assert!(preview.text("fee_cap").parse::<u64>().unwrap() < 50_000, "{preview:?}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_maker_calls_off_an_approved_payment() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let requested = server.post(&ian, "/transactions", "t", &payout(&house)).await;
+    reach_quorum(&house, &server, &requested.text("proposal")).await;
+    let path = format!("/transactions/{}", requested.text("transaction"));
+    let cancelled = server.post(&ian, &format!("{path}/cancel"), "c", &json!({})).await;
+    assert_eq!(cancelled.status, 200, "{cancelled:?}");
+    assert_eq!(server.get(&ian, &path).await.body["transaction"]["state"], "cancelled");
+    let account = server.get(&ian, &format!("/accounts/{}", house.account)).await;
+    assert_eq!(account.body["account"]["pending"], "0");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_booking_takes_effect_once() {
+    let house = booking_house();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let (limited, buyer) = token_for_one_client(&house, &server).await;
+    let seller = house.account.to_string();
+    let body = booking(&json!({ &seller: "60000000" }), &json!({ &buyer: "60000000" }));
+    server.post(&limited, "/proposals", "b", &body).await.is_problem(403, "refused/role-missing");
+    let first = server.post(&ian, "/proposals", "first", &body).await;
+    assert_eq!(first.status, 202, "{first:?}");
+    let open = server.get(&house.token("bob"), "/approvals").await;
+    assert_eq!(open.body["items"][0]["proposal"], first.body["proposal"]);
+    reach_quorum(&house, &server, &first.text("proposal")).await;
+    let second = server.post(&ian, "/proposals", "second", &body).await;
+    second.is_problem(422, "refused/id-taken");
+    assert_eq!(second.body["proposal"], first.body["proposal"]);
+    assert_eq!(server.post(&ian, "/proposals", "first", &body).await, first);
+    let account = server.get(&ian, &format!("/accounts/{buyer}")).await;
+    assert_eq!(account.body["account"]["total"], "60000000");
+    server.stop().await;
+}
+
+/// The rules refuse it, because its accounts don't exist.
+#[tokio::test]
+async fn the_longest_booking_fits_into_a_request() {
+    let house = booking_house();
+    let server = house.serve().await;
+    let side = || {
+        let part = |_| (Uuid::now_v7().to_string(), json!(u128::MAX.to_string()));
+        Value::Object((0..500).map(part).collect::<Map<_, _>>())
+    };
+    let body = booking(&side(), &side());
+    let answer = server.post(&house.token("ian"), "/proposals", "b", &body).await;
+    answer.is_problem(422, "refused/account-state");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_posting_tells_a_webhook_its_cause_and_amount() {
+    let house = booking_house();
+    let (url, mut came) = receiver().await;
+    write_private(&house.path("erp.secret"), SECRET);
+    let config = format!(
+        "[[webhooks]]\nid = \"erp\"\nurl = \"{url}\"\nsecret_file = \"erp.secret\"\n\
+         events = [\"account.posted\"]\nallow_private = true\npayload = true\nafter = 0\n"
+    );
+    let server = house.serve_with(&config).await;
+    let ian = house.token("ian");
+    let (_, credited) = came.recv().await.unwrap();
+    let deposit = &server.get(&ian, "/deposits").await.body["items"][0];
+    assert_eq!(credited["data"]["ids"]["deposit"], deposit["deposit"]);
+    assert_eq!(credited["data"]["payload"]["entries"][0]["amount"], deposit["amount"]);
+    let (_, buyer) = token_for_one_client(&house, &server).await;
+    let seller = house.account.to_string();
+    let body = booking(&json!({ &seller: "7" }), &json!({ &buyer: "7" }));
+    let proposed = server.post(&ian, "/proposals", "b", &body).await;
+    reach_quorum(&house, &server, &proposed.text("proposal")).await;
+    let (_, booked) = came.recv().await.unwrap();
+    assert_eq!(booked["data"]["ids"]["proposal"], proposed.body["proposal"]);
+    assert_eq!(booked["data"]["payload"]["cause"]["booking"]["reference"], "trades");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_deposit_is_hidden_from_other_clients() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let listed = &server.get(&ian, "/deposits").await.body["items"][0];
+    let path = format!("/deposits/{}", listed["deposit"].as_str().unwrap());
+    assert_eq!(&server.get(&ian, &path).await.body, listed);
+    let (limited, _) = token_for_one_client(&house, &server).await;
+    server.get(&limited, &path).await.is_problem(404, "not-found");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_mistyped_id_opens_no_client() {
+    let house = House::new();
+    let server = house.serve().await;
+    let body = json!({ "asset": "litecoin-regtest/ltc", "client": Uuid::now_v7().to_string() });
+    server.post(&house.token("ian"), "/accounts", "a", &body).await.is_problem(404, "not-found");
+    server.stop().await;
+}

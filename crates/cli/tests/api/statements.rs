@@ -1,0 +1,111 @@
+//! Statements of accounts, and the receipts of their lines, after a booking between two clients.
+
+use serde_json::json;
+use strongroom_api::clock;
+use strongroom_commands::Request;
+use strongroom_domain::{
+    AccountId, Actor, Amount, ClientId, Command, Date, Network,
+    proposal::{Booking, Subject},
+};
+use strongroom_ledger::Receipt;
+use uuid::Uuid;
+
+use crate::{
+    house::{House, approve, person},
+    proofs::{policy, witnessed},
+};
+
+const BUYER: ClientId = ClientId(Uuid::from_u128(0xc1));
+const BUYERS_ACCOUNT: AccountId = AccountId(Uuid::from_u128(0xc2));
+/// A spreadsheet would run it.
+const REFERENCE: &str = "=1+2";
+
+/// A house whose account has booked 7 of its 100,000,000 to the buyer.
+fn house_after_a_booking() -> House {
+    let house = House::new();
+    let seller = house.account;
+    house.with_bus(async move |bus| {
+        let charter = bus.read(|state| state.charter.in_force().unwrap().clone());
+        let mut policy = charter.policy;
+        policy.version += 1;
+        policy.bookings = charter.governance.policy;
+        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+        let asset = Network::LITECOIN_REGTEST.native_asset();
+        let open = Command::OpenAccount {
+            account: BUYERS_ACCOUNT,
+            client: BUYER,
+            asset,
+            person: person("ian"),
+        };
+        for command in [Command::EnactPolicy { proposal }, open] {
+            bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+        }
+        let booking = Booking {
+            reference: REFERENCE.to_owned().try_into().unwrap(),
+            ordered: Date::of(clock::now()),
+            from: [(seller, Amount::new(7))].into(),
+            to: [(BUYERS_ACCOUNT, Amount::new(7))].into(),
+        };
+        approve(bus, Subject::Book(booking)).await;
+    });
+    house
+}
+
+fn buyers_token(house: &House) -> String {
+    let out = house.path("buyer.token");
+    let ian = ["--person", &person("ian").to_string(), "--role", "initiator"];
+    let rest = ["--client", &BUYER.to_string(), "--out", out.to_str().unwrap()];
+    house.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
+    house.token("buyer")
+}
+
+#[tokio::test]
+async fn a_statement_comes_in_pages_of_json_or_csv() {
+    let house = house_after_a_booking();
+    let server = house.serve().await;
+    let eve = house.token("eve");
+    let path = format!("/accounts/{}/statement", house.account);
+    let first = server.get(&eve, &format!("{path}?from=2020-01-01&limit=1")).await;
+    let figures = ["from", "opening", "closing"].map(|name| first.text(name));
+    assert_eq!(figures, ["2020-01-01", "0", "99999993"]);
+    assert_eq!(first.body["lines"][0]["received"], "100000000");
+    let rest = format!("{path}?after={}", first.body["next"]);
+    let second = server.get(&eve, &rest).await.body;
+    assert_eq!((&second["lines"][0]["paid"], &second["next"]), (&json!("7"), &json!(null)));
+    let bearer = format!("Bearer {eve}");
+    let headers = [("authorization", bearer.as_str()), ("accept", "text/csv")];
+    let csv = server.send("GET", &format!("/api/v1{rest}"), &headers, "").await;
+    let text = csv.body.as_str().unwrap();
+    assert!(text.contains(&format!(",0,7,0,99999993,0,booking,'{REFERENCE},")), "{text}");
+    for wrong in ["from=2026-2-1", "from=2026-02-02&to=2026-02-01", "limit=0", "day=1"] {
+        server.get(&eve, &format!("{path}?{wrong}")).await.is_problem(400, "malformed");
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_client_gets_the_receipts_of_their_own_lines_only() {
+    let house = house_after_a_booking();
+    let (server, _witnesses) = witnessed(&house, "").await;
+    let buyer = buyers_token(&house);
+    let statement = server.get(&buyer, &format!("/accounts/{BUYERS_ACCOUNT}/statement")).await;
+    assert_eq!(server.get(&buyer, "/postings").await.body["items"], statement.body["lines"]);
+    let line = &statement.body["lines"][0];
+    let text = server.raw(line["receipt"].as_str().unwrap(), Some(&buyer)).await.text();
+    let receipt: Receipt = text.parse().unwrap();
+    let checked = receipt.verify(&policy(&server, &house).await).unwrap();
+    let [event] = checked.elements() else { panic!("{text}") };
+    let event = str::from_utf8(event).unwrap();
+    assert!(event.starts_with(&format!("[\"account-{BUYERS_ACCOUNT}\",\"account.posted\"")));
+    assert!(!event.contains(&house.account.to_string()), "{event}");
+    // The command, the approval, the quorum and the seller's posting come before the buyer's.
+    let position = &line["position"];
+    for number in 0..line["number"].as_u64().unwrap() {
+        let path = format!("/postings/{position}/receipt?event={number}");
+        server.get(&buyer, &path).await.is_problem(404, "not-found");
+    }
+    let sellers = format!("/accounts/{}/statement", house.account);
+    server.get(&buyer, &sellers).await.is_problem(404, "not-found");
+    assert_eq!(server.get(&buyer, &format!("/receipts/{position}")).await.status, 403);
+    server.stop().await;
+}

@@ -1,0 +1,327 @@
+//! The accounting system tells the compliance server who clients and their payees are. It may be stolen.
+
+use std::{
+    net::SocketAddr,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use ed25519_dalek::{Signer as _, SigningKey};
+use serde_json::{Value, json};
+use strongroom_api::{
+    access::Program,
+    clock,
+    config::{Limits, SignInConfig},
+    rest::{Entrance, RateLimits},
+    sign_in::{CharterFacts, SignIn, SignInParts},
+    state::ServerState,
+};
+use strongroom_commands::worker::Worker;
+use strongroom_compliance::{
+    Intake, NameIndex, NameWatch,
+    journal::Noted,
+    people,
+    private::{Kind, Person, Record},
+    travel::{Holder, Ids, TravelRule},
+};
+use strongroom_domain::{
+    AccountId, Bytes, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
+    charter::{Machine, PeopleChange, Role},
+    clearance::{About, Check, Party, Verdict},
+    clients::ClientStatus,
+    policy::ClientRules,
+    proposal::{SetClientStatus, Subject},
+    subjects::Purpose,
+};
+use strongroom_secrets::{Sealer, Secret};
+use strongroom_store::{LogLocation, Options};
+use tokio::{
+    net::TcpListener,
+    time::{sleep, timeout},
+};
+use uuid::Uuid;
+
+use crate::{
+    bank::{Bank, DAY_S, label},
+    book::{HALF, agree, house},
+    world::{CLIENT, ETH, MAKER, transfer},
+};
+
+/// The accounting system. Each machine's key follows from this number.
+const ACCOUNTING: u8 = 0xd1;
+/// A machine that isn't an initiator.
+const VIEWER: u8 = 0xd2;
+/// An initiator that may only store payees.
+const PAYEES_ONLY: u8 = 0xd3;
+const NEW_CLIENT: ClientId = ClientId(Uuid::from_u128(0xd4));
+
+fn machine_id(machine: u8) -> PersonId {
+    PersonId(Uuid::from_u128(machine.into()))
+}
+
+fn machine_key(machine: u8) -> SigningKey {
+    SigningKey::from_bytes(&[machine; 32])
+}
+
+/// A bank whose compliance server takes requests, and runs its jobs. An officer has stored who [`CLIENT`] is.
+struct Exchange {
+    bank: Bank,
+    origin: String,
+    _worker: Worker,
+}
+
+/// The sign-in of a server that started long ago, because a new one refuses signatures for ten seconds.
+async fn entrance(bank: &Bank, address: SocketAddr) -> Entrance {
+    let folder = bank.folder.path().join("sign-in");
+    let passphrase = Secret::new(b"correct horse battery staple".to_vec());
+    let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase).unwrap());
+    let location = LogLocation::Sqlite(folder.join("log.db"));
+    let file = folder.join("state.db");
+    let options = Options::default();
+    let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await.unwrap();
+    let log = bank.custody.log();
+    let has_started = Arc::new(AtomicBool::new(false));
+    let is_running = Arc::clone(&has_started);
+    let time =
+        move || if is_running.load(Ordering::SeqCst) { clock::now() } else { Timestamp::EPOCH };
+    let parts = SignInParts {
+        program: Program::Compliance,
+        state,
+        sealer,
+        charter: CharterFacts::new(move |see| log.read(see)),
+        clock: Arc::new(time),
+        has_served: false,
+    };
+    let config = SignInConfig { origin: None, trusted_proxies: None };
+    let sign_in = Arc::new(SignIn::open(&config, address, parts).await.unwrap());
+    has_started.store(true, Ordering::SeqCst);
+    Entrance { sign_in, rates: Arc::new(RateLimits::new(&Limits::default())) }
+}
+
+/// The headers with which a machine signs a request to this URL.
+fn signed(machine: u8, url: &str, body: &Value) -> [(&'static str, String); 3] {
+    let digest = STANDARD.encode(Digest::of(body.to_string().as_bytes()).as_bytes());
+    let created = clock::now().micros() / 1_000_000;
+    let parameters = format!(
+        "(\"@method\" \"@target-uri\" \"content-digest\");created={created};expires={};nonce=\"{}\";keyid=\"{}\"",
+        created + 60,
+        Uuid::new_v4(),
+        machine_id(machine),
+    );
+    let base = format!(
+        "\"@method\": POST\n\"@target-uri\": {url}\n\"content-digest\": sha-256=:{digest}:\n\
+         \"@signature-params\": {parameters}"
+    );
+    let signature = STANDARD.encode(machine_key(machine).sign(base.as_bytes()).to_bytes());
+    [
+        ("content-digest", format!("sha-256=:{digest}:")),
+        ("signature-input", format!("sig={parameters}")),
+        ("signature", format!("sig=:{signature}:")),
+    ]
+}
+
+/// Returns the answer's status and body.
+async fn send(url: &str, headers: &[(&'static str, String)], body: &Value) -> (u16, Value) {
+    let http = reqwest::Client::builder().no_proxy().build().unwrap();
+    let mut request = http.post(url).body(body.to_string());
+    for (name, value) in headers {
+        request = request.header(*name, value);
+    }
+    let response = request.send().await.unwrap();
+    (response.status().as_u16(), serde_json::from_str(&response.text().await.unwrap()).unwrap())
+}
+
+fn person(name: &str) -> Value {
+    json!({ "names": [name] })
+}
+
+impl Exchange {
+    async fn open() -> Self {
+        let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
+        for (number, role, scope) in [
+            (ACCOUNTING, Role::Initiator, None),
+            (VIEWER, Role::Viewer, None),
+            (PAYEES_ONLY, Role::Initiator, Some(label("store-payee"))),
+        ] {
+            let machine = Machine {
+                id: machine_id(number),
+                key: Bytes(machine_key(number).verifying_key().to_bytes().to_vec()),
+                roles: [role].into(),
+                scopes: scope.into_iter().collect(),
+                networks: Vec::new(),
+                expires_at: clock::now().plus_seconds(30 * DAY_S),
+            };
+            let mut world = bank.house.lock().await;
+            agree(&mut world, Subject::People(PeopleChange::EnrolMachine(machine))).await;
+        }
+        bank.catch_up().await;
+        let folder = bank.folder.path().to_owned();
+        let mut worker = Worker::new(&bank.custody);
+        let new_names = worker.start(NameWatch {
+            custody: bank.custody.clone(),
+            index: NameIndex::new(bank.custody.log(), folder.join("lists")),
+            store: Arc::clone(&bank.store),
+            folder: folder.clone(),
+        });
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let intake = Intake {
+            entrance: entrance(&bank, address).await,
+            custody: bank.custody.clone(),
+            store: Arc::clone(&bank.store),
+            ids: Arc::new(Ids::open(&folder).unwrap()),
+            folder,
+            new_names,
+            travel_tasks: Some(worker.start(TravelRule(bank.job.0.clone()))),
+        };
+        let service = intake.router().into_make_service_with_connect_info::<SocketAddr>();
+        tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
+        Self { bank, origin: format!("http://localhost:{}", address.port()), _worker: worker }
+    }
+
+    fn url(&self, client: ClientId, ending: &str) -> String {
+        format!("{}/api/v1/clients/{client}/{ending}", self.origin)
+    }
+
+    /// The accounting system sends a request.
+    async fn post(&self, client: ClientId, ending: &str, body: &Value) -> (u16, Value) {
+        let url = self.url(client, ending);
+        send(&url, &signed(ACCOUNTING, &url, body), body).await
+    }
+
+    /// Opens an account for [`NEW_CLIENT`], and doesn't wait until the compliance server knows it.
+    async fn open_client(&self) {
+        let account = AccountId(Uuid::from_u128(0xd5));
+        let open = Command::OpenAccount {
+            account,
+            client: NEW_CLIENT,
+            asset: ETH.network.native_asset(),
+            person: MAKER,
+        };
+        self.bank.house.lock().await.act(open).await.unwrap();
+    }
+
+    /// Says that the destination of transfer 1 is the client's own, in lower case.
+    async fn own_address(&self) -> Value {
+        let address = self.bank.house.lock().await.eth.destination.to_string().to_lowercase();
+        json!({ "network": ETH.network, "address": address, "own": true })
+    }
+
+    /// Waits for an answer of the travel rule about transfer 1, for less time than the job takes to look by itself.
+    async fn wait_for(&self, verdict: Verdict) {
+        let about = About::Transfer(transfer(1));
+        let answered = async {
+            while self.bank.answer(&about, &Check::TravelRule) != Some(verdict) {
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        timeout(Duration::from_secs(30), answered).await.unwrap();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_client_is_stored_once_and_admitted() {
+    let exchange = Exchange::open().await;
+    let classes = vec![label("retail")];
+    let clients = Some(ClientRules { classes, server_admits_for_s: Some(365 * DAY_S) });
+    exchange.bank.change_rules(|rules| rules.clients = clients).await;
+    let ada = person("Musterson, Ada");
+    assert_eq!(exchange.post(NEW_CLIENT, "person", &ada).await.0, 404);
+    exchange.open_client().await;
+    let (status, first) = exchange.post(NEW_CLIENT, "person", &ada).await;
+    assert_eq!(status, 200, "{first}");
+    let (_, second) = exchange.post(NEW_CLIENT, "person", &ada).await;
+    assert_eq!(second, json!({ "record": first["record"], "admitted": true }));
+    assert_eq!(exchange.post(NEW_CLIENT, "person", &person("Other, Name")).await.0, 422);
+    assert_eq!(people(&exchange.bank.store, NEW_CLIENT.into()).unwrap().0.len(), 1);
+    let machine = machine_id(ACCOUNTING);
+    let noted = Noted::Stored { machine, subject: NEW_CLIENT.into(), purpose: Purpose::Identity };
+    assert_eq!(exchange.bank.journal(), [noted]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_own_address_clears_a_waiting_payout() {
+    let exchange = Exchange::open().await;
+    let mut world = exchange.bank.house.lock().await;
+    let intent = world.intent(ETH, 1, HALF, 100_000_000_000_000);
+    world.request(intent, 1).await.unwrap();
+    drop(world);
+    exchange.wait_for(Verdict::Waiting(Party::Client)).await;
+    let own = exchange.own_address().await;
+    let first = exchange.post(CLIENT, "payees", &own).await;
+    assert_eq!(first.0, 200, "{first:?}");
+    exchange.wait_for(Verdict::Clear).await;
+    assert_eq!(exchange.post(CLIENT, "payees", &own).await, first);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_officers_stored_is_neither_replaced_nor_confirmed() {
+    let exchange = Exchange::open().await;
+    let right_guess = exchange.post(CLIENT, "person", &person("Smith, Alice")).await;
+    assert_eq!(right_guess.1["rule"], "subject-invalid");
+    assert_eq!(exchange.post(CLIENT, "person", &person("Other, Name")).await, right_guess);
+
+    exchange.bank.pay("Jones, Bob", Holder::Payee).await;
+    let own = exchange.own_address().await;
+    let refused = exchange.post(CLIENT, "payees", &own).await;
+    assert_eq!(refused.1["rule"], "subject-invalid");
+    let bob = json!({ "network": ETH.network, "address": own["address"], "person": person("Jones, Bob") });
+    assert_eq!(exchange.post(CLIENT, "payees", &bob).await, refused);
+
+    // An officer has begun with the new client's owner.
+    exchange.open_client().await;
+    let owner = Person { names: vec!["Listed, Owner".to_owned()], ..Person::default() };
+    let subject = SubjectId(Uuid::from_u128(0xd6));
+    let now = clock::now();
+    let record = Record::json(subject, Purpose::Identity, Kind::Person, now, &owner).unwrap();
+    exchange.bank.store.add(NEW_CLIENT, &record, now).unwrap();
+    assert_eq!(exchange.post(NEW_CLIENT, "person", &person("Other, Name")).await, right_guess);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_machine_cannot_revive_an_erased_person() {
+    let exchange = Exchange::open().await;
+    let alice = person("Smith, Alice");
+    exchange.bank.close_client().await;
+    exchange.bank.erase_what_is_due().await;
+    assert_eq!(exchange.post(CLIENT, "person", &alice).await.1["rule"], "client-inactive");
+    let review_by = clock::now().plus_seconds(DAY_S);
+    let standing = ClientStatus::Active { class: label("basic"), review_by };
+    let returns = SetClientStatus { clients: [CLIENT].into(), standing, record: Digest([8; 32]) };
+    let mut world = exchange.bank.house.lock().await;
+    agree(&mut world, returns.into()).await;
+    drop(world);
+    exchange.bank.catch_up().await;
+    assert_eq!(exchange.post(CLIENT, "person", &alice).await.1["rule"], "subject-invalid");
+    assert!(people(&exchange.bank.store, CLIENT.into()).unwrap().0.is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_an_initiators_fresh_signature_counts() {
+    let exchange = Exchange::open().await;
+    exchange.open_client().await;
+    let url = exchange.url(NEW_CLIENT, "person");
+    let ada = person("Musterson, Ada");
+    let at_custody_server = url.replace(&exchange.origin, "http://localhost:3008");
+    for (headers, status) in [
+        (signed(ACCOUNTING, &at_custody_server, &ada), 401),
+        (signed(ACCOUNTING, &exchange.url(CLIENT, "person"), &ada), 401),
+        (signed(ACCOUNTING, &url, &person("Other, Name")), 401),
+        (signed(0xee, &url, &ada), 401),
+        (signed(VIEWER, &url, &ada), 403),
+        (signed(PAYEES_ONLY, &url, &ada), 403),
+    ] {
+        assert_eq!(send(&url, &headers, &ada).await.0, status, "{headers:?}");
+    }
+    assert_eq!(send(&url, &[], &ada).await.0, 401);
+    for wrong in [json!({ "names": [] }), json!({ "name": "Ada" }), person(&"a".repeat(257))] {
+        assert_eq!(exchange.post(NEW_CLIENT, "person", &wrong).await.0, 400, "{wrong}");
+    }
+    let headers = signed(ACCOUNTING, &url, &ada);
+    assert_eq!(send(&url, &headers, &ada).await.0, 200);
+    assert_eq!(send(&url, &headers, &ada).await.0, 401);
+}

@@ -1,0 +1,227 @@
+//! `strongroom price follow` reads prices from sources of JSON, signs them, and writes the file that the server reads.
+
+use std::{
+    collections::BTreeMap,
+    fs,
+    num::NonZeroU32,
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use clap::Args;
+use futures::future::join_all;
+use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use strongroom_domain::{
+    Amount, Asset, Timestamp,
+    policy::{CENTS, Label, parse_amount},
+    price::Quote,
+};
+use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::{
+    KeyArguments, OpenApprovalKey, cant_read, cant_write, direct_client, price::signed_line,
+    read_body, read_file, wait_for,
+};
+
+#[cfg(test)]
+mod tests;
+
+/// More is refused, so that a broken source can't fill the memory.
+const MAX_ANSWER_BYTES: usize = 1024 * 1024;
+/// The time limit for a whole answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The ledger refuses prices that are further ahead of its clock.
+const MAX_AHEAD_S: u64 = 60;
+
+#[derive(Args)]
+pub struct PriceFollow {
+    /// The configuration file (TOML): see docs/operate/prices.md.
+    #[arg(long, default_value = "prices.toml")]
+    pub config: PathBuf,
+    /// The price source's key (Ed25519). The policy contains its public key.
+    #[command(flatten)]
+    pub key: KeyArguments,
+}
+
+/// The configuration file. Its paths are relative to its folder.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct FeedConfig {
+    /// The currency that the policy names.
+    reference: Label,
+    every_s: NonZeroU32,
+    /// The file for the signed prices.
+    out: PathBuf,
+    assets: BTreeMap<Asset, AssetConfig>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct AssetConfig {
+    url: String,
+    /// The place of the price in the answer (RFC 6901).
+    pointer: String,
+    /// The place of the price's time, in Unix seconds. Without it, the time of the request counts.
+    time_pointer: Option<String>,
+    /// The files with the values of headers, such as an API key, by the header's name.
+    #[serde(default)]
+    header_files: BTreeMap<String, PathBuf>,
+}
+
+struct PriceFeed {
+    reference: Label,
+    period: Duration,
+    out: PathBuf,
+    sources: Vec<AssetSource>,
+    http: reqwest::Client,
+    /// The newest signed price of each asset.
+    lines: BTreeMap<Asset, String>,
+}
+
+struct AssetSource {
+    asset: Asset,
+    url: reqwest::Url,
+    headers: HeaderMap,
+    config: AssetConfig,
+}
+
+impl PriceFollow {
+    /// Returns only if it can't start. Later errors are logged, and tried again.
+    pub(super) fn run(&self) -> Result<()> {
+        let mut feed = PriceFeed::open(&self.config)?;
+        let key = self.key.open()?;
+        outlive_terminal().context("can't ignore the end of the terminal")?;
+        wait_for(async {
+            let mut rounds = interval(feed.period);
+            rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
+            loop {
+                rounds.tick().await;
+                if let Err(error) = feed.renew(&key).await {
+                    tracing::warn!(%error, "the server gets no new prices");
+                }
+            }
+        })
+    }
+}
+
+impl PriceFeed {
+    fn open(path: &Path) -> Result<Self> {
+        let config: FeedConfig =
+            toml::from_slice(&read_file(path)?).map_err(|error| cant_read(path, error))?;
+        let folder = path.parent().unwrap_or(path);
+        let sources = config.assets.into_iter().map(|(asset, source)| {
+            AssetSource::open(asset, source, folder)
+                .map_err(|error| cant_read(path, format!("{asset}: {error}")))
+        });
+        let http = direct_client(ANSWER_TIMEOUT)?;
+        Ok(Self {
+            reference: config.reference,
+            period: Duration::from_secs(config.every_s.get().into()),
+            out: folder.join(config.out),
+            sources: sources.collect::<Result<_>>()?,
+            http,
+            lines: BTreeMap::new(),
+        })
+    }
+
+    /// Asks all sources at the same time, and replaces the file. If a source fails, its last price keeps its date, so
+    /// the policy stops using it when it is too old.
+    async fn renew(&mut self, key: &OpenApprovalKey) -> Result<()> {
+        let requests = self.sources.iter().map(|source| source.quote(&self.http, &self.reference));
+        let quotes = join_all(requests).await;
+        for (source, quote) in self.sources.iter().zip(quotes) {
+            match quote.and_then(|quote| signed_line(quote, key)) {
+                Ok(line) => drop(self.lines.insert(source.asset, line)),
+                Err(error) => tracing::warn!("no new price of {}: {error:#}", source.asset),
+            }
+        }
+        // The server must never read half a file. The file isn't secret, so other users may read it.
+        let draft = self.out.with_added_extension("draft");
+        let text: String = self.lines.values().map(String::as_str).collect();
+        let written = fs::write(&draft, text).and_then(|()| fs::rename(&draft, &self.out));
+        written.map_err(|error| cant_write(&self.out, error))
+    }
+}
+
+impl AssetSource {
+    fn open(asset: Asset, config: AssetConfig, folder: &Path) -> Result<Self> {
+        let url = confidential_url(&config.url).context(
+            "the url must begin with https://, or with http:// on this machine, and have no user and password",
+        )?;
+        for pointer in config.time_pointer.iter().chain([&config.pointer]) {
+            ensure!(
+                pointer.is_empty() || pointer.starts_with('/'),
+                "`{pointer}` must begin with /"
+            );
+        }
+        let mut headers = HeaderMap::new();
+        for (name, file) in &config.header_files {
+            let mut value = HeaderValue::from_str(read_secret_text(&folder.join(file))?.expose())?;
+            value.set_sensitive(true);
+            headers.insert(HeaderName::from_bytes(name.as_bytes())?, value);
+        }
+        Ok(Self { asset, url, headers, config })
+    }
+
+    async fn quote(&self, http: &reqwest::Client, reference: &Label) -> Result<Quote> {
+        let now = Timestamp::from(SystemTime::now());
+        let body = self.fetch(http).await?;
+        let answer: &RawValue = serde_json::from_slice(&body).context("the answer isn't JSON")?;
+        let pointer = &self.config.pointer;
+        let minor_units = text_at(answer, pointer).and_then(cents);
+        let minor_units = minor_units
+            .ok_or_else(|| anyhow!("the answer has no number above 0 at `{pointer}`"))?;
+        let at = match &self.config.time_pointer {
+            Some(pointer) => text_at(answer, pointer)
+                .and_then(|seconds| seconds.parse::<u32>().ok())
+                .map(|seconds| Timestamp::from(SystemTime::UNIX_EPOCH).plus_seconds(seconds.into()))
+                .filter(|at| *at <= now.plus_seconds(MAX_AHEAD_S))
+                .ok_or_else(|| anyhow!("the answer has no past Unix seconds at `{pointer}`"))?,
+            None => now,
+        };
+        Ok(Quote { asset: self.asset, reference: reference.clone(), minor_units, at })
+    }
+
+    /// Errors don't repeat the URL, because its query may contain an API key.
+    async fn fetch(&self, http: &reqwest::Client) -> Result<Vec<u8>> {
+        let request = http.get(self.url.clone()).headers(self.headers.clone());
+        let response = request.send().await.map_err(reqwest::Error::without_url)?;
+        ensure!(response.status().is_success(), "the source answered {}", response.status());
+        let body = read_body(response, MAX_ANSWER_BYTES).await?;
+        body.ok_or_else(|| anyhow!("the answer has over {MAX_ANSWER_BYTES} bytes"))
+    }
+}
+
+/// Follows a JSON pointer (RFC 6901), and returns the text there without quotes. `Value::pointer` would turn a number
+/// into a float.
+fn text_at<'a>(json: &'a RawValue, pointer: &str) -> Option<&'a str> {
+    let mut text = json.get();
+    for step in pointer.split('/').skip(1) {
+        let child = if text.starts_with('[') {
+            let items: Vec<&RawValue> = serde_json::from_str(text).ok()?;
+            items.get(step.parse::<usize>().ok()?).copied()?
+        } else {
+            let fields: BTreeMap<String, &RawValue> = serde_json::from_str(text).ok()?;
+            fields.get(&step.replace("~1", "/").replace("~0", "~")).copied()?
+        };
+        text = child.get();
+    }
+    Some(text.trim_matches('"'))
+}
+
+/// Converts whole units of a currency, such as `84.25` or `8.425e1`. Rounds up, so that a limit never counts too
+/// little. `None` unless it is a number above 0.
+fn cents(text: &str) -> Option<Amount> {
+    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+    let places = number.split_once('.').map_or(0, |(_, fraction)| fraction.len());
+    let places = u8::try_from(places).ok()?;
+    let digits = parse_amount(number, places).ok()?.units();
+    let shift = i32::from(exponent.parse::<i8>().ok()?) + i32::from(CENTS) - i32::from(places);
+    let factor = 10_u128.checked_pow(shift.unsigned_abs())?;
+    let units = if shift < 0 { digits.div_ceil(factor) } else { digits.checked_mul(factor)? };
+    (units > 0).then_some(Amount::new(units))
+}

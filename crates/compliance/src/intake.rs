@@ -1,0 +1,301 @@
+//! Takes from the institution's accounting system who a client is, and who is behind an address that a client pays.
+//!
+//! That system may be stolen. So it can only say either for the first time, and never replaces what is stored. No answer
+//! contains personal data, or confirms a guess of what an officer has stored.
+
+use std::{
+    net::SocketAddr,
+    path::PathBuf,
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use axum::{
+    Json, Router,
+    extract::{ConnectInfo, Request, State},
+    middleware,
+    routing::post,
+};
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use strongroom_api::{
+    caller::{Caller, Credential},
+    clock,
+    config::Limits,
+    failure::Failure,
+    rest::{Entrance, Id, Problem, limits::time},
+    sign_in::{Peer, request_signature::check_digest},
+};
+use strongroom_chains::parse_address;
+use strongroom_domain::{
+    ClientId, Digest, PersonId, Refusal, Rule, SubjectId, TransferId, charter::Role,
+    clearance::About, clients::ClientStatus, subjects::Purpose,
+};
+use tokio::{sync::mpsc::UnboundedSender, time::timeout};
+use uuid::Uuid;
+
+use crate::{
+    Custody, NameItem, compare_names,
+    journal::{Noted, note},
+    names::rules,
+    people,
+    private::{GENERAL, Kind, Person, Record, Store},
+    travel::{Holder, Ids, Message, PayeeRequest, Task},
+};
+
+/// The longest time that a request waits for the log: for a new client, and again for the client's admission.
+const LOG_TIMEOUT: Duration = Duration::from_secs(3);
+/// Names are limited, because each is compared with every new entry of a list.
+const MAX_NAMES: usize = 16;
+const MAX_NAME_CHARACTERS: usize = 256;
+
+/// Held from looking for a record until storing one, so that only one request can be the first.
+static STORING: Mutex<()> = Mutex::new(());
+
+/// The parts of the compliance server that these requests need.
+pub struct Intake {
+    pub entrance: Entrance,
+    pub custody: Custody,
+    pub store: Arc<Store>,
+    pub ids: Arc<Ids>,
+    /// This server's folder.
+    pub folder: PathBuf,
+    /// Wakes the job that compares names.
+    pub new_names: UnboundedSender<NameItem>,
+    /// Wakes the job of the travel rule, if it runs.
+    pub travel_tasks: Option<UnboundedSender<Task>>,
+}
+
+/// A machine, and the client about whom it says something.
+#[derive(Clone, Copy)]
+struct RequestParties {
+    machine: PersonId,
+    client: ClientId,
+}
+
+async fn store_person(
+    State(intake): State<Arc<Intake>>,
+    Id(client): Id<ClientId>,
+    ConnectInfo(socket): ConnectInfo<SocketAddr>,
+    request: Request,
+) -> Result<Json<Value>, Problem> {
+    let (machine, person) = intake.read::<Person>("store-person", socket, request).await?;
+    check_names(&person)?;
+    let parties = RequestParties { machine, client };
+    let record = Intake::run(&intake, client, move |intake| intake.add_person(parties, &person));
+    let record = record.await?;
+    // Sending fails only while the server stops. After its start, the job finds the name by itself.
+    let _ = intake.new_names.send(NameItem::New(client.into()));
+    let is_admitted = intake.is_admitted(client).await;
+    Ok(Json(json!({ "record": record, "admitted": is_admitted })))
+}
+
+async fn store_payee(
+    State(intake): State<Arc<Intake>>,
+    Id(client): Id<ClientId>,
+    ConnectInfo(socket): ConnectInfo<SocketAddr>,
+    request: Request,
+) -> Result<Json<Value>, Problem> {
+    let (machine, mut payee) = intake.read::<PayeeRequest>("store-payee", socket, request).await?;
+    // Another spelling of the address must not hide what is stored about it.
+    let address = parse_address(payee.network, payee.address.as_str());
+    payee.address = address.map_err(|error| Failure::Address(error.to_string()))?;
+    payee.person.as_ref().map(check_names).transpose()?;
+    let parties = RequestParties { machine, client };
+    let record = Intake::run(&intake, client, move |intake| intake.add_payee(parties, payee));
+    let record = record.await?;
+    intake.wake_transfers(client);
+    Ok(Json(json!({ "record": record })))
+}
+
+fn check_names(person: &Person) -> Result<(), Failure> {
+    let fits = |name: &String| (1..=MAX_NAME_CHARACTERS).contains(&name.trim().chars().count());
+    if (1..=MAX_NAMES).contains(&person.names.len()) && person.names.iter().all(fits) {
+        return Ok(());
+    }
+    Err(Failure::Malformed(format!(
+        "`names` must have 1 to {MAX_NAMES} names of 1 to {MAX_NAME_CHARACTERS} characters"
+    )))
+}
+
+fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
+    let is_in_scope = matches!(&caller.via, Credential::Machine { scopes }
+        if scopes.is_empty() || scopes.contains(operation));
+    if is_in_scope && caller.roles.contains(&Role::Initiator) {
+        return Ok(());
+    }
+    let reason = format!("the machine needs the role initiator, and no scopes or `{operation}`");
+    Err(Refusal::new(Rule::RoleMissing, reason))
+}
+
+fn stored_already(command: &str) -> Failure {
+    let reason = format!(
+        "something is stored about this already, and a machine can't change it: ask a compliance \
+         officer to use `strongroom compliance {command}`"
+    );
+    Refusal::new(Rule::SubjectInvalid, reason).into()
+}
+
+impl Intake {
+    pub fn router(self) -> Router {
+        Router::new()
+            .route("/api/v1/clients/{id}/person", post(store_person))
+            .route("/api/v1/clients/{id}/payees", post(store_payee))
+            .method_not_allowed_fallback(|| async { Problem(Failure::Method) })
+            .layer(middleware::from_fn_with_state(Limits::default().request_seconds, time))
+            .with_state(Arc::new(self))
+    }
+
+    /// Returns the machine that signed a request, and the body. The signature covers this server's origin and the path,
+    /// so it fits neither the custody server nor another client.
+    async fn read<T: DeserializeOwned>(
+        &self,
+        operation: &str,
+        socket: SocketAddr,
+        request: Request,
+    ) -> Result<(PersonId, T), Failure> {
+        let Entrance { sign_in, rates } = &self.entrance;
+        let (parts, body) = request.into_parts();
+        let Peer(address) = Peer::of(socket, &parts.headers, sign_in.proxies())?;
+        let caller = sign_in.by_signature(&parts, address);
+        if matches!(caller, Err(Failure::RequestSignature(_))) {
+            rates.failed(address)?;
+        }
+        let caller = caller?;
+        rates.take(&caller)?;
+        require_right(&caller, operation)?;
+        let body = axum::body::to_bytes(body, Limits::default().body_bytes).await;
+        let body = body.map_err(|_too_long| Failure::TooLarge)?;
+        check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
+        // The error can quote the body, so only the caller gets it.
+        let content = serde_json::from_slice(&body);
+        Ok((caller.person, content.map_err(|error| Failure::Malformed(error.to_string()))?))
+    }
+
+    /// Stores something about a client of the log, on a thread that may block.
+    async fn run(
+        intake: &Arc<Self>,
+        client: ClientId,
+        work: impl FnOnce(&Self) -> Result<Digest, Failure> + Send + 'static,
+    ) -> Result<Digest, Failure> {
+        intake.require_client(client).await?;
+        let intake = Arc::clone(intake);
+        let done = tokio::task::spawn_blocking(move || {
+            let _storing = STORING.lock().unwrap_or_else(PoisonError::into_inner);
+            work(&intake)
+        });
+        done.await.map_err(|error| Failure::Unavailable(error.to_string()))?
+    }
+
+    /// Refuses a client who has no account, or has left.
+    async fn require_client(&self, client: ClientId) -> Result<(), Failure> {
+        let exists = || self.custody.read(|state| state.account_holders.contains_key(&client));
+        if !exists() {
+            // The custody server may have opened the client a moment ago.
+            let is_current =
+                matches!(timeout(LOG_TIMEOUT, self.custody.refresh()).await, Ok(Ok(())));
+            if !exists() {
+                return Err(if is_current {
+                    Failure::NotFound { what: "client", id: client.to_string() }
+                } else {
+                    let reason = "the copy of the log lacks this client, but is behind: try again";
+                    Failure::Unavailable(reason.to_owned())
+                });
+            }
+        }
+        let standing = self.custody.read(|state| state.clients.standing(client).cloned());
+        if let Some(ClientStatus::Closed { since }) = standing {
+            let reason = format!("client {client} left at {since}");
+            return Err(Refusal::new(Rule::ClientInactive, reason).into());
+        }
+        Ok(())
+    }
+
+    fn add_person(&self, parties: RequestParties, person: &Person) -> Result<Digest, Failure> {
+        let subject = SubjectId::from(parties.client);
+        let record = Record::json(subject, Purpose::Identity, Kind::Person, clock::now(), person)?;
+        let earlier = self.store.records_about(subject, Purpose::Identity, GENERAL)?;
+        let repeated = earlier
+            .iter()
+            .find(|(_, stored)| stored.head.machine.is_some() && stored.content == record.content);
+        let commitment = if let Some((commitment, _)) = repeated {
+            *commitment
+        } else {
+            // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
+            for subject in self.store.of_client(parties.client)? {
+                if !people(&self.store, subject)?.0.is_empty() {
+                    return Err(stored_already("data add"));
+                }
+            }
+            self.add(parties, record)?
+        };
+        // Also for a repeated request, because the server may have crashed before this step.
+        compare_names(&self.folder, subject)?;
+        Ok(commitment)
+    }
+
+    fn add_payee(&self, parties: RequestParties, request: PayeeRequest) -> Result<Digest, Failure> {
+        let payee = request.payee(&self.store, parties.client)?;
+        let mailbox = self.ids.payee(parties.client, payee.network, &payee.address);
+        let mut is_first = true;
+        for (commitment, record) in
+            self.store.records_about(mailbox, Purpose::TravelRule, GENERAL)?
+        {
+            if record.head.kind == Kind::Message
+                && let Message::Payee(stored) = record.read::<Message>()?
+            {
+                // The client's names can have changed since, and must not be guessed here.
+                let is_own = stored.holder == Holder::Client && payee.holder == Holder::Client;
+                if record.head.machine.is_some() && (is_own || stored == payee) {
+                    return Ok(commitment);
+                }
+                is_first = false;
+            }
+        }
+        if !is_first {
+            return Err(stored_already("travel payee"));
+        }
+        let message = Message::Payee(payee);
+        let record =
+            Record::json(mailbox, Purpose::TravelRule, Kind::Message, clock::now(), &message)?;
+        self.add(parties, record)
+    }
+
+    /// Stores a record in the machine's name, unless such data was erased.
+    fn add(&self, parties: RequestParties, mut record: Record) -> Result<Digest, Failure> {
+        let RequestParties { machine, client } = parties;
+        let subject = record.head.subject;
+        let purpose = record.head.purpose;
+        if self.custody.read(|state| state.subjects.erased_at(subject, purpose).is_some()) {
+            let reason = "this data was erased, and only a compliance officer can store it again";
+            return Err(Refusal::new(Rule::SubjectInvalid, reason).into());
+        }
+        record.head.machine = Some(machine);
+        // The journal comes first, so that a crash hides nothing.
+        note(&self.store, &self.ids, &Noted::Stored { machine, subject, purpose }, record.head.at)?;
+        Ok(self.store.add(client, &record, record.head.at)?)
+    }
+
+    /// Returns `true` if the client has a class, or needs none. Waits briefly if this server can admit clients, because a payout
+    /// that comes before is refused.
+    async fn is_admitted(&self, client: ClientId) -> bool {
+        let Some(client_rules) = self.custody.read(|state| rules(state)?.clients.clone()) else {
+            return true;
+        };
+        let wait = client_rules.server_admits_for_s.map_or(Duration::ZERO, |_| LOG_TIMEOUT);
+        let has_class = self.custody.until(|state| state.clients.class(client).is_some());
+        timeout(wait, has_class).await.is_ok()
+    }
+
+    /// Wakes the client's transfers, because one may wait for its payee.
+    fn wake_transfers(&self, client: ClientId) {
+        let Some(tasks) = &self.travel_tasks else { return };
+        self.custody.read(|state| {
+            let waiting = state.waiting_transfers.range((client, TransferId(Uuid::nil()))..);
+            for (_, transfer) in waiting.take_while(|(payer, _)| *payer == client) {
+                // The job finds it within a minute anyway.
+                let _ = tasks.send(Task::About(About::Transfer(*transfer)));
+            }
+        });
+    }
+}

@@ -1,0 +1,170 @@
+//! Orders of the institution's accounting system: payouts and bookings that have a reference. The id of an order's
+//! transfer or proposal follows from its reference and its day. Readers of the log refuse an id that was used, so an
+//! order takes effect only once, however often the server requests it.
+
+use crate::{
+    AccountId, Command, Intent, ProposalId, Refusal, Rule, State, Timestamp, TransferId,
+    id::{dated, is_derived},
+    policy::Label,
+    proposal::Subject,
+};
+use serde::{Deserialize, Serialize};
+use std::{fmt, str::FromStr};
+
+const MICROS_PER_DAY: u64 = 86_400_000_000;
+
+/// A day in UTC, such as `2026-12-21`. It is counted from 1970.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Date(u64);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("not a day: expected the form 2026-12-21, from 1970 to 9999")]
+pub struct DateError;
+
+impl Date {
+    /// The day that contains this time.
+    pub const fn of(time: Timestamp) -> Self {
+        Self(time.micros() / MICROS_PER_DAY)
+    }
+
+    /// The day's first moment.
+    pub const fn start(self) -> Timestamp {
+        Timestamp::from_micros(self.0.saturating_mul(MICROS_PER_DAY))
+    }
+
+    #[must_use]
+    pub const fn plus(self, days: u64) -> Self {
+        Self(self.0.saturating_add(days))
+    }
+
+    #[must_use]
+    pub const fn minus(self, days: u64) -> Self {
+        Self(self.0.saturating_sub(days))
+    }
+}
+
+impl fmt::Display for Date {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(self.start().to_string().split('T').next().unwrap_or_default())
+    }
+}
+
+impl FromStr for Date {
+    type Err = DateError;
+
+    fn from_str(text: &str) -> Result<Self, DateError> {
+        format!("{text}T00:00:00.000000Z").parse().ok().map(Self::of).ok_or(DateError)
+    }
+}
+
+impl TryFrom<String> for Date {
+    type Error = DateError;
+
+    fn try_from(text: String) -> Result<Self, DateError> {
+        text.parse()
+    }
+}
+
+impl From<Date> for String {
+    fn from(date: Date) -> Self {
+        date.to_string()
+    }
+}
+
+impl TransferId {
+    /// The transfer that pays an order. It depends on the account too, so that a caller who acts for one client can't
+    /// use up the references of others.
+    #[must_use]
+    pub fn ordered(account: AccountId, reference: &Label, ordered: Date) -> Self {
+        let parts = [&*account.to_string(), &reference.to_string(), &ordered.to_string()];
+        Self(dated("strongroom/payout/v1", &parts, ordered.start()))
+    }
+}
+
+impl ProposalId {
+    /// The proposal that asks for a booking.
+    #[must_use]
+    pub fn ordered(reference: &Label, ordered: Date) -> Self {
+        let parts = [&*reference.to_string(), &ordered.to_string()];
+        Self(dated("strongroom/booking/v1", &parts, ordered.start()))
+    }
+}
+
+impl Intent {
+    /// The day of its order. `None` if it has no reference.
+    pub fn ordered(&self) -> Option<Date> {
+        self.reference.as_ref().map(|_| Date::of(self.transfer.date()))
+    }
+}
+
+impl Subject {
+    /// The id that its proposal must have. `None` if the server chooses one.
+    pub fn proposal_id(&self) -> Option<ProposalId> {
+        let Self::Book(booking) = self else { return None };
+        Some(ProposalId::ordered(&booking.reference, booking.ordered))
+    }
+}
+
+/// Refuses an order that was requested before. This comes before all other rules, because the first request may have
+/// used up the balance or the invoice, and with such a reason the caller would believe that nothing was paid.
+pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refusal> {
+    let earlier = if let Command::RequestTransfer { intent, .. } = command
+        && intent.reference.is_some()
+        && state.transfers.contains_key(&intent.transfer)
+    {
+        format!("transfer {}", intent.transfer)
+    } else if let Command::Propose { proposal, subject: Subject::Book(_), .. } = command
+        && state.proposals.contains_key(proposal)
+    {
+        format!("proposal {proposal}")
+    } else {
+        return Ok(());
+    };
+    let reason = format!("{earlier} has used this reference: see what became of it");
+    Err(Refusal::new(Rule::IdTaken, reason))
+}
+
+/// Refuses a payment whose id doesn't follow from its reference, or that has the id of an order without being one.
+pub(crate) fn check_transfer_id(intent: &Intent) -> Result<(), Refusal> {
+    let order = intent.reference.as_ref().zip(intent.ordered());
+    let expected =
+        order.map(|(reference, day)| TransferId::ordered(intent.account, reference, day));
+    check_id(intent.transfer.0, expected.map(|id| id.0))
+}
+
+/// Refuses a proposal whose id doesn't fit in the same way. `expected` is the id that follows from its reference, if it has one.
+pub(crate) fn check_proposal_id(
+    id: ProposalId,
+    expected: Option<ProposalId>,
+) -> Result<(), Refusal> {
+    check_id(id.0, expected.map(|id| id.0))
+}
+
+fn check_id(id: uuid::Uuid, expected: Option<uuid::Uuid>) -> Result<(), Refusal> {
+    let reason = match expected {
+        Some(expected) if expected != id => {
+            format!("an order with this reference has the id {expected}")
+        }
+        None if is_derived(id) => {
+            "ids of UUID version 8 are for orders with a reference: use version 7".to_owned()
+        }
+        Some(_) | None => return Ok(()),
+    };
+    Err(Refusal::new(Rule::Reference, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_day_has_one_spelling() {
+        let noon: Timestamp = "2026-12-21T12:00:00.000000Z".parse().unwrap();
+        assert_eq!("2026-12-21".parse(), Ok(Date::of(noon)));
+        assert_eq!(Date::of(noon).to_string(), "2026-12-21");
+        for wrong in ["", "2026-2-1", "2026-02-30", "20261221", "2026-12-21T00:00:00.000000Z"] {
+            assert_eq!(wrong.parse::<Date>(), Err(DateError), "{wrong}");
+        }
+    }
+}

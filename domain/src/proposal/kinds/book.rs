@@ -1,0 +1,188 @@
+//! Bookings: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
+//! chain. The policy says who approves them, and programs can be among those.
+
+use super::{ApprovedProposal, Question, transfer::order_lines};
+use crate::{
+    AccountId, Aggregate as _, Amount, Date, Refusal, Rule, State, Stream, Sums,
+    account::{Cause, Claim, Command},
+    cancellation,
+    decision::{Events, custody, own_node},
+    labels::Labelled,
+    policy::{Label, Quorums},
+    statement::{Names, quantity},
+};
+use serde::{Deserialize, Serialize};
+use std::{collections::BTreeMap, fmt::Write as _};
+
+/// Takes amounts from some accounts, and gives them to others. For each asset, both sides have the same sum.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Booking {
+    /// The order's number in the accounting system. The proposal's id follows from it and from `ordered`.
+    pub reference: Label,
+    pub ordered: Date,
+    /// In base units of each account's asset.
+    pub from: BTreeMap<AccountId, Amount>,
+    pub to: BTreeMap<AccountId, Amount>,
+}
+
+fn invalid<T>(reason: String) -> Result<T, Refusal> {
+    Err(Refusal::new(Rule::BookingInvalid, reason))
+}
+
+/// Says which of a booking's many accounts a refusal is about.
+fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
+    move |Refusal { rule, reason }| Refusal::new(rule, format!("account {account}: {reason}"))
+}
+
+fn claim(state: &State, account: AccountId) -> Result<&Claim, Refusal> {
+    custody::account(state, account)?.claim()
+}
+
+/// Adds up one side of a booking by asset.
+fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<Sums, Refusal> {
+    let mut sums = Sums::new();
+    for (&account, &amount) in side {
+        let claim = claim(state, account).map_err(about(account))?;
+        let sum = sums.entry(claim.asset).or_default();
+        let Some(new_sum) = sum.checked_add(amount) else {
+            return invalid(format!("the sum of {} is more than 2^128 base units", claim.asset));
+        };
+        *sum = new_sum;
+    }
+    Ok(sums)
+}
+
+impl Booking {
+    /// The most accounts of a booking. Their events take 0.4 MB of the log.
+    pub const MAX_ACCOUNTS: usize = 1_000;
+    /// Statements list the accounts of a booking that has at most so many.
+    pub const MAX_LISTED: usize = 10;
+
+    /// The number of accounts on both sides.
+    pub fn accounts(&self) -> usize {
+        self.from.len().saturating_add(self.to.len())
+    }
+
+    /// Refuses a booking that would create or destroy money.
+    fn check_sides(&self, state: &State) -> Result<(), Refusal> {
+        if !(2..=Self::MAX_ACCOUNTS).contains(&self.accounts()) {
+            let count = self.accounts();
+            return invalid(format!("it names {count} accounts: name 2 to {}", Self::MAX_ACCOUNTS));
+        }
+        if let Some(account) = self.from.keys().find(|account| self.to.contains_key(account)) {
+            return invalid(format!(
+                "account {account} is on both sides: book only the difference"
+            ));
+        }
+        let taken = sums(state, &self.from)?;
+        let given = sums(state, &self.to)?;
+        for asset in taken.keys().chain(given.keys()) {
+            let [taken, given] =
+                [&taken, &given].map(|sums| sums.get(asset).copied().unwrap_or_default());
+            if taken != given {
+                return invalid(format!(
+                    "it takes {taken} of {asset}, and gives {given}: both must be equal"
+                ));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Refuses an amount of zero, and an account whose money isn't its client's.
+fn check_part(claim: &Claim, amount: Amount) -> Result<(), Refusal> {
+    if amount.is_zero() {
+        return Err(Refusal::new(Rule::AmountInvalid, "its amount is zero: leave it out"));
+    }
+    let Some(only_to) = &claim.only_to else { return Ok(()) };
+    let reason = format!("its money is withheld, and can only go to {only_to}");
+    Err(Refusal::new(Rule::AccountRestricted, reason))
+}
+
+/// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account
+/// that gets it could pay it out.
+fn take(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+) -> Result<Events, Refusal> {
+    let claim = claim(state, account)?;
+    check_part(claim, amount)?;
+    state.freezes.check_client(claim.client)?;
+    let events =
+        custody::account(state, account)?.decide(Command::BookFrom { account, cause, amount })?;
+    cancellation::check_booking(state, account, amount)?;
+    own_node::check_booking(state, account, amount)?;
+    Ok(Events::default().with(Stream::Account(account), events))
+}
+
+fn give(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+) -> Result<Events, Refusal> {
+    check_part(claim(state, account)?, amount)?;
+    let events =
+        custody::account(state, account)?.decide(Command::BookTo { account, cause, amount })?;
+    Ok(Events::default().with(Stream::Account(account), events))
+}
+
+/// Returns who must approve a booking by the policy in force.
+pub(crate) fn booking_quorums(state: &State) -> Result<Quorums, Refusal> {
+    let charter = state.charter.in_force()?;
+    if charter.policy.bookings.is_empty() {
+        return invalid("the policy lets nobody approve bookings: add `bookings` to it".to_owned());
+    }
+    Ok(Quorums::resolve(&charter.policy.bookings, &charter.groups()))
+}
+
+impl Question for Booking {
+    fn quorums(&self, state: &State, _: Quorums) -> Result<Quorums, Refusal> {
+        booking_quorums(state)
+    }
+
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+        // An officer may have ended all bookings since this one was proposed.
+        booking_quorums(state)?;
+        self.check_sides(state)?;
+        let cause = Cause::Booking { proposal: approved.id, reference: self.reference.clone() };
+        let mut decision = Events::default();
+        for (&account, &amount) in &self.from {
+            decision.join(take(state, account, amount, cause.clone()).map_err(about(account))?);
+        }
+        for (&account, &amount) in &self.to {
+            decision.join(give(state, account, amount, cause.clone()).map_err(about(account))?);
+        }
+        Ok(decision)
+    }
+
+    fn text(&self, state: &State, names: Names<'_>) -> String {
+        let mut text = format!(
+            "BOOK          from {} accounts to {}, without a transaction on any chain\n{}",
+            self.from.len(),
+            self.to.len(),
+            order_lines(&self.reference, self.ordered)
+        );
+        // Writing to a String doesn't fail.
+        for (asset, sum) in sums(state, &self.from).unwrap_or_default() {
+            let _ = writeln!(text, "In all:       {}", quantity(state, sum, asset));
+        }
+        if self.accounts() > Self::MAX_LISTED {
+            text.push_str("Accounts:     too many to list here. The entry below has them\n");
+            return text;
+        }
+        for (title, side) in [("From:", &self.from), ("To:", &self.to)] {
+            for (&account, &amount) in side {
+                let Ok(claim) = claim(state, account) else { continue };
+                let _ = writeln!(text, "{title:<14}{}", quantity(state, amount, claim.asset));
+                let _ = writeln!(text, "  Account:    {}", names.id(Labelled::Account(account)));
+                let _ =
+                    writeln!(text, "  Of client:  {}", names.id(Labelled::Client(claim.client)));
+            }
+        }
+        text
+    }
+}

@@ -1,0 +1,481 @@
+//! Bookings change what clients are owed, and nothing on any chain. Money that can't be booked is also tested in
+//! `cancellations.rs`, `lightning.rs` and `travel.rs`, and approvals by programs in `programs.rs`.
+
+use crate::{
+    book::*,
+    commands::seen,
+    forgetting::{forget, pay},
+    golden::same_text,
+    governance::{self, proposal_id},
+    institution::{OLA, charter_with_officers},
+    names::*,
+    orders, policy, tokens,
+};
+use std::collections::BTreeMap;
+use strongroom_domain::{
+    AccountId, Amount, Asset, ClientId, Command, Digest, Event, FreezeId, ProposalId, Recorded,
+    Rule, Stream,
+    account::LedgerAccount,
+    decide,
+    freeze::{self, FreezeScope},
+    policy::Requirement,
+    proposal::{Booking, ProveReserves, Subject},
+    reserves::Claims,
+    statement::Answer,
+};
+use strongroom_ledger::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
+use uuid::Uuid;
+
+/// A second client, who has nothing at first.
+const BUYER: ClientId = ClientId(Uuid::from_u128(0x5c));
+const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
+const BUYER_ETH: AccountId = AccountId(Uuid::from_u128(0x2d));
+const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
+/// In each account of the first client.
+const MONEY: u128 = 1_800_000;
+
+/// Opens the buyer's accounts, and lets two of the group approve bookings.
+pub(crate) fn allow(book: &mut Book, group: &str) {
+    for (account, asset) in [(BUYER_LTC, LTC), (BUYER_ETH, ETH)] {
+        book.put(Command::OpenAccount { account, client: BUYER, asset, person: MAKER }).unwrap();
+    }
+    policy::enact(book, POLICY_PROPOSAL, |policy| policy.bookings = quorum(2, group));
+}
+
+/// An institution with an officer, in which two of the treasury approve bookings.
+fn exchange() -> Book {
+    let mut book = Book::with_officers();
+    allow(&mut book, "treasury");
+    book
+}
+
+/// One side of a booking, in which each account has the same amount.
+fn side(accounts: &[AccountId], units: u128) -> BTreeMap<AccountId, Amount> {
+    accounts.iter().map(|account| (*account, Amount::new(units))).collect()
+}
+
+pub(crate) fn between(reference: &str, from: AccountId, to: AccountId, units: u128) -> Booking {
+    Booking {
+        reference: label(reference),
+        ordered: "2026-11-22".parse().unwrap(),
+        from: side(&[from], units),
+        to: side(&[to], units),
+    }
+}
+
+/// The buyer gets LTC from the first client.
+pub(crate) fn sale(reference: &str, units: u128) -> Booking {
+    between(reference, LTC_ACCOUNT, BUYER_LTC, units)
+}
+
+fn id_of(booking: &Booking) -> ProposalId {
+    ProposalId::ordered(&booking.reference, booking.ordered)
+}
+
+fn propose(book: &Book, booking: &Booking) -> Command {
+    let subject = Subject::Book(booking.clone());
+    let expires_at = book.in_an_hour();
+    Command::Propose { proposal: id_of(booking), subject, maker: MAKER, expires_at }
+}
+
+pub(crate) fn open(book: &mut Book, booking: &Booking) -> ProposalId {
+    book.put(propose(book, booking)).unwrap();
+    id_of(booking)
+}
+
+pub(crate) fn carry_out(book: &mut Book, booking: &Booking) {
+    let proposal = open(book, booking);
+    book.approve(proposal, &[ANN, BEN]);
+    assert_eq!(book.state.proposals[&proposal].name(), "fulfilled");
+    assert_eq!(book.debit_balance(LedgerAccount::Clearing), 0);
+}
+
+pub(crate) fn refused(book: &mut Book, booking: &Booking, rule: Rule) {
+    book.refused(propose(book, booking), rule);
+}
+
+fn total(book: &Book, account: AccountId) -> u128 {
+    book.state.accounts[&account].claim().unwrap().total.units()
+}
+
+/// Opens an account in the asset for each of so many clients.
+fn open_accounts(book: &mut Book, asset: Asset, clients: u128) -> Vec<AccountId> {
+    let mut accounts = Vec::new();
+    for n in 0..clients {
+        let client = ClientId(Uuid::from_u128(0x10_0000 + n));
+        let next = u128::try_from(book.state.accounts.len()).unwrap();
+        let account = if asset.is_native() {
+            AccountId(Uuid::from_u128(0x20_0000 + next))
+        } else {
+            AccountId::of(client, asset)
+        };
+        book.write(Command::OpenAccount { account, client, asset, person: MAKER }).unwrap();
+        accounts.push(account);
+    }
+    accounts
+}
+
+/// Each of the accounts gets so much from the payer.
+fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u128) -> Booking {
+    let sum = units * u128::try_from(accounts.len()).unwrap();
+    Booking { to: side(accounts, units), ..between(reference, payer, payer, sum) }
+}
+
+/// The buyer gets 5 000 in ether, and pays 3 000 of it for 1 000 in LTC.
+pub(crate) fn traded() -> Book {
+    let mut book = exchange();
+    carry_out(&mut book, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
+    let mut trade = sale("trades", 1_000);
+    trade.from.extend(side(&[BUYER_ETH], 3_000));
+    trade.to.extend(side(&[ETH_ACCOUNT], 3_000));
+    carry_out(&mut book, &trade);
+    book
+}
+
+#[test]
+fn a_trade_changes_all_balances_in_one_entry() {
+    let book = traded();
+    let totals = [LTC_ACCOUNT, BUYER_LTC, ETH_ACCOUNT, BUYER_ETH].map(|id| total(&book, id));
+    assert_eq!(totals, [MONEY - 1_000, 1_000, MONEY - 2_000, 2_000]);
+    assert_eq!(book.state.wallets, exchange().state.wallets);
+    let events = &book.history.last().unwrap().events;
+    let kinds: Vec<_> = events.iter().map(|(_, event)| event.kind()).collect();
+    assert_eq!(kinds[..2], ["proposal.approved", "proposal.quorum-reached"]);
+    assert_eq!(kinds[2..6], ["account.posted"; 4]);
+    assert_eq!(kinds[6..], ["proposal.fulfilled"]);
+}
+
+/// Golden files beside those of `golden.rs`, which have one event of each type.
+#[test]
+fn a_booking_is_written_as_in_its_golden_files() {
+    let mut book = exchange();
+    let booking = sale("trades", 1_000);
+    carry_out(&mut book, &booking);
+    let (_, posted) = &book.history.last().unwrap().events[2];
+    let fields = String::from_utf8(posted.encode().unwrap()).unwrap();
+    same_text("account.posted-by-booking.v1.txt", &fields);
+    let subject = serde_json::to_string(&Subject::Book(booking)).unwrap();
+    same_text("proposal.subject-book.v1.txt", &subject);
+}
+
+#[test]
+fn nobody_can_book_unless_the_policy_says_who_approves() {
+    refused(&mut Book::funded(), &sale("trades", 1_000), Rule::BookingInvalid);
+}
+
+#[test]
+fn a_policy_asks_a_real_quorum_about_bookings() {
+    let mut book = Book::with_officers();
+    for (bookings, rule) in [
+        (quorum(1, "treasury"), Rule::PolicyInvalid),
+        ([quorum(1, "treasury"), quorum(1, "treasury")].concat(), Rule::PolicyInvalid),
+        (quorum(2, "nobody"), Rule::QuorumUnmeetable),
+        (quorum(3, "treasury"), Rule::GovernanceTooWeak),
+    ] {
+        let proposal = policy::propose(&book, POLICY_PROPOSAL, |policy| policy.bookings = bookings);
+        book.refused(proposal, rule);
+    }
+}
+
+#[test]
+fn only_an_initiator_proposes_a_booking() {
+    let mut book = exchange();
+    let mut command = propose(&book, &sale("trades", 1_000));
+    let Command::Propose { maker, .. } = &mut command else { unreachable!() };
+    *maker = OLA;
+    book.refused(command, Rule::RoleMissing);
+}
+
+#[test]
+fn a_booking_neither_creates_nor_destroys_money() {
+    let mut book = exchange();
+    let usual = || sale("trades", 1_000);
+    for booking in [
+        Booking { to: side(&[BUYER_LTC], 999), ..usual() },
+        Booking { to: side(&[BUYER_LTC], 1_001), ..usual() },
+        Booking { to: side(&[BUYER_ETH], 1_000), ..usual() },
+        Booking { to: side(&[BUYER_LTC, BUYER_ETH], 1_000), ..usual() },
+        Booking { from: side(&[LTC_ACCOUNT, ETH_ACCOUNT], 1_000), ..usual() },
+        // The sum of these would wrap to zero.
+        Booking { from: side(&[], 0), to: side(&[LTC_ACCOUNT, BUYER_LTC], 1 << 127), ..usual() },
+    ] {
+        refused(&mut book, &booking, Rule::BookingInvalid);
+    }
+}
+
+#[test]
+fn a_booking_names_existing_accounts_once_with_an_amount() {
+    let mut book = exchange();
+    let unknown = AccountId(Uuid::from_u128(0x2f));
+    let empty = Booking { from: side(&[], 0), to: side(&[], 0), ..sale("trades", 0) };
+    for (booking, rule) in [
+        (between("trades", unknown, BUYER_LTC, 1_000), Rule::AccountState),
+        (between("trades", LTC_ACCOUNT, unknown, 1_000), Rule::AccountState),
+        (between("trades", LTC_ACCOUNT, LTC_ACCOUNT, 1_000), Rule::BookingInvalid),
+        (empty, Rule::BookingInvalid),
+        (sale("trades", 0), Rule::AmountInvalid),
+    ] {
+        refused(&mut book, &booking, rule);
+    }
+}
+
+#[test]
+fn a_booking_takes_nothing_that_is_held() {
+    let mut book = exchange();
+    book.approve_transfer(1, LTC_WALLET, 1_000);
+    refused(&mut book, &sale("trades", MONEY - 1_999), Rule::AccountOverdraw);
+    carry_out(&mut book, &sale("trades", MONEY - 2_000));
+}
+
+fn frozen(scope: FreezeScope) -> Book {
+    let mut book = exchange();
+    let freeze = FreezeId(Uuid::from_u128(0xf1));
+    let reason = "a report".to_owned();
+    book.put(Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason })).unwrap();
+    book
+}
+
+#[test]
+fn a_frozen_client_can_get_money_but_gives_none() {
+    let booking = sale("trades", 1_000);
+    for scope in [FreezeScope::Client(CLIENT), FreezeScope::Everything] {
+        refused(&mut frozen(scope), &booking, Rule::Frozen);
+    }
+    carry_out(&mut frozen(FreezeScope::Client(BUYER)), &booking);
+}
+
+#[test]
+fn a_last_approval_that_was_refused_can_be_given_again() {
+    let mut book = exchange();
+    let proposal = open(&mut book, &sale("trades", MONEY));
+    book.approve(proposal, &[ANN]);
+    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    let last_approval = book.answer(proposal, BEN, Answer::Approve);
+    book.refused(last_approval.clone(), Rule::AccountOverdraw);
+    book.put(Command::CancelProposal { proposal: transfer_proposal(1), person: MAKER }).unwrap();
+    book.put(last_approval).unwrap();
+    assert_eq!(total(&book, BUYER_LTC), MONEY);
+}
+
+#[test]
+fn what_a_client_gets_covers_their_shortfall_first() {
+    let mut book = exchange();
+    carry_out(&mut book, &sale("everything", MONEY));
+    let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
+    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    refused(&mut book, &sale("more", 1), Rule::AccountShortfall);
+    carry_out(&mut book, &between("back", BUYER_LTC, LTC_ACCOUNT, 700_000));
+    assert_eq!(total(&book, LTC_ACCOUNT), 100_000);
+    assert!(book.state.owing.is_empty());
+}
+
+/// Opens a booking that two must approve. After the first approval, an officer demands these approvals.
+fn tightened_to(bookings: Vec<Requirement>) -> Book {
+    let mut charter = charter_with_officers();
+    charter.governance.policy = quorum(3, "treasury");
+    charter.policy.bookings = quorum(2, "treasury");
+    let mut book = Book::empty();
+    book.put(Command::Found(founded(charter, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let mut book = book.create_wallets().fund();
+    let account = BUYER_LTC;
+    book.put(Command::OpenAccount { account, client: BUYER, asset: LTC, person: MAKER }).unwrap();
+    let proposal = open(&mut book, &sale("trades", 1_000));
+    book.approve(proposal, &[ANN]);
+    let mut policy = standing_policy(&book);
+    policy.version += 1;
+    policy.bookings = bookings;
+    book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
+    book
+}
+
+#[test]
+fn a_stricter_policy_counts_for_open_bookings() {
+    let proposal = id_of(&sale("trades", 1_000));
+    let mut book = tightened_to(quorum(3, "treasury"));
+    for (person, booked) in [(BEN, 0), (CAT, 1_000)] {
+        book.approve(proposal, &[person]);
+        assert_eq!(total(&book, BUYER_LTC), booked);
+    }
+    let mut ended = tightened_to(Vec::new());
+    ended.refused(ended.answer(proposal, BEN, Answer::Approve), Rule::BookingInvalid);
+}
+
+#[test]
+fn the_reference_of_a_booking_is_used_once() {
+    let mut book = exchange();
+    carry_out(&mut book, &sale("trades", 1_000));
+    refused(&mut book, &sale("trades", 2_000), Rule::IdTaken);
+    let next_day = Booking { ordered: "2026-11-23".parse().unwrap(), ..sale("trades", 1_000) };
+    carry_out(&mut book, &next_day);
+    forget(&mut book);
+    refused(&mut book, &sale("trades", 1_000), Rule::IdDate);
+}
+
+#[test]
+fn a_booking_has_the_id_that_follows_from_its_reference() {
+    let mut book = exchange();
+    let booking = sale("trades", 1_000);
+    let proposal = id_of(&booking);
+    book.refused(governance::propose(&book, 1, Subject::Book(booking)), Rule::Reference);
+    let expires_at = book.in_an_hour();
+    for subject in [Subject::Book(sale("fees", 1_000)), ProveReserves {}.into()] {
+        let command = Command::Propose { proposal, subject, maker: MAKER, expires_at };
+        book.refused(command, Rule::Reference);
+    }
+}
+
+/// Each event repeats the reference, so the test takes the longest one.
+#[test]
+fn a_booking_of_1_000_accounts_fits_into_an_entry() {
+    let mut book = exchange();
+    let accounts = open_accounts(&mut book, LTC, 1_000);
+    let reference = "\u{1f4b6}".repeat(200);
+    let too_many = to_each(&reference, LTC_ACCOUNT, &accounts, 1_000);
+    refused(&mut book, &too_many, Rule::BookingInvalid);
+    carry_out(&mut book, &to_each(&reference, LTC_ACCOUNT, &accounts[1..], 1_000));
+    let Recorded { command, events, .. } = book.history.last().unwrap();
+    let bytes = Recorded::payload(command, events).unwrap().len();
+    // A shortfall, the name of an item and the longest amounts add less than 400 bytes to an event.
+    assert!(bytes + 400 * Booking::MAX_ACCOUNTS < PAYLOAD_LIMIT, "{bytes} bytes");
+}
+
+/// `forgery.rs` also changes each value of a booking's entries.
+#[test]
+fn readers_accept_postings_only_with_the_last_approval() {
+    let mut book = exchange();
+    let proposal = open(&mut book, &sale("trades", 1_000));
+    let first_approval = book.answer(proposal, ANN, Answer::Approve);
+    let before = book.clone();
+    book.put(first_approval.clone()).unwrap();
+    let last_approval = book.answer(proposal, BEN, Answer::Approve);
+    let honest = decide(&book.state, last_approval.clone(), book.now).unwrap();
+    assert_eq!(book.forge(&last_approval, &honest), Ok(()));
+
+    let mut unpaid = honest.clone();
+    unpaid.retain(|(stream, _)| *stream != Stream::Account(LTC_ACCOUNT));
+    assert!(book.forge(&last_approval, &unpaid).is_err());
+
+    let mut early = book.history.last().unwrap().events.clone();
+    early.extend(honest.into_iter().filter(|(_, event)| matches!(event, Event::Account(_))));
+    assert!(before.forge(&first_approval, &early).is_err());
+}
+
+#[test]
+fn approvers_read_each_account_of_a_small_booking() {
+    let mut book = exchange();
+    let proposal = open(&mut book, &sale("trades", 1_000));
+    let text = book.statement(proposal, ANN, Answer::Approve);
+    let question = r#"
+BOOK          from 1 accounts to 1, without a transaction on any chain
+Reference:    "trades"
+Ordered on:   2026-11-22
+In all:       0.00001000 LTC (1000 litoshi)
+From:         0.00001000 LTC (1000 litoshi)
+  Account:    00000000-0000-0000-0000-000000000020
+  Of client:  00000000-0000-0000-0000-000000000050
+To:           0.00001000 LTC (1000 litoshi)
+  Account:    00000000-0000-0000-0000-00000000002c
+  Of client:  00000000-0000-0000-0000-00000000005c
+
+Asked by:"#;
+    assert!(text.contains(question), "{text}");
+}
+
+#[test]
+fn approvers_read_only_the_sums_of_more_than_10_accounts() {
+    let mut book = exchange();
+    let accounts = open_accounts(&mut book, LTC, 10);
+    let small = open(&mut book, &to_each("fees", LTC_ACCOUNT, &accounts[1..], 100));
+    assert_eq!(book.statement(small, ANN, Answer::Approve).matches("  Account: ").count(), 10);
+    let large = open(&mut book, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
+    let text = book.statement(large, ANN, Answer::Approve);
+    let question = r#"
+BOOK          from 1 accounts to 10, without a transaction on any chain
+Reference:    "interest"
+Ordered on:   2026-11-22
+In all:       0.00001000 LTC (1000 litoshi)
+Accounts:     too many to list here. The entry below has them
+
+Asked by:"#;
+    assert!(text.contains(question), "{text}");
+}
+
+#[test]
+fn a_proof_of_reserves_has_the_bookings_before_its_opening() {
+    let mut book = traded();
+    book.put(governance::propose(&book, 1, ProveReserves {}.into())).unwrap();
+    book.approve(proposal_id(1), &[ANN, BEN]);
+    carry_out(&mut book, &sale("later", 7_000));
+    let facts = book.state.reserves.facts(100, Digest::ZERO, book.now).unwrap();
+    let mut owed_to_buyer = BTreeMap::new();
+    let built = Claims::of(&book.state).build(&facts, &[7; 32], |asset, tree| {
+        assert_eq!(tree.root().owed, MONEY);
+        let (_, claim) = tree.proofs().find(|(client, _)| *client == BUYER.0).unwrap();
+        owed_to_buyer.insert(asset, claim.amount);
+        Ok::<(), TreeError>(())
+    });
+    built.unwrap();
+    assert_eq!(owed_to_buyer, BTreeMap::from([(LTC, 1_000), (ETH, 2_000)]));
+}
+
+/// Returns the bytes that these entries take in a signer's `log.jsonl`: a line for each entry, and one for its payload.
+fn stored_bytes(entries: &[Recorded]) -> usize {
+    let actor = format!("person:{MAKER}");
+    let bytes = |recorded: &Recorded| {
+        let entry = EntryRef {
+            position: recorded.head.position,
+            time: recorded.time,
+            actor: &actor,
+            payload_root: Digest::ZERO,
+            prev: Digest::ZERO,
+        };
+        let payload = Recorded::payload(&recorded.command, &recorded.events).unwrap();
+        entry.encode().unwrap().len() + payload.len() + 2
+    };
+    entries.iter().map(bytes).sum()
+}
+
+/// To see the numbers, run `cargo test -p strongroom-domain --test ledger log_bytes -- --nocapture`.
+#[test]
+fn log_bytes_of_a_day_of_1_000_clients_with_three_assets() {
+    let mut book = exchange();
+    tokens::admit(&mut book, "treasury");
+    book.deposit(LTC_WALLET, 4, 10_u128.pow(12));
+    book.deposit(ETH_WALLET, 4, 10_u128.pow(22));
+    tokens::receive(&mut book, 9, 10_u128.pow(14));
+    let usdc = tokens::usdc();
+    let mut bookings = Vec::new();
+    // In each asset, half of the clients have sold a usual amount to the other half.
+    for (asset, payer, units) in [
+        (LTC, LTC_ACCOUNT, 123_456_789),
+        (ETH, ETH_ACCOUNT, 123_456_789_000_000_000),
+        (usdc, AccountId::of(CLIENT, usdc), 1_234_567_890),
+    ] {
+        let accounts = open_accounts(&mut book, asset, 1_000);
+        let (sellers, buyers) = accounts.split_at(500);
+        carry_out(&mut book, &to_each(&format!("funds-{asset}"), payer, sellers, units));
+        let usual = sale(&format!("trades-{}", bookings.len()), 0);
+        bookings.push(Booking { from: side(sellers, units), to: side(buyers, units), ..usual });
+    }
+    let start = book.history.len();
+    for booking in &bookings {
+        carry_out(&mut book, booking);
+    }
+    let day = &book.history[start..];
+    let bytes = stored_bytes(day);
+    println!("a day of 1,000 clients with three assets: {bytes} bytes in {} entries", day.len());
+    assert!(bytes < 3_000 * 500, "{bytes} bytes for 3,000 changed balances");
+}
+
+/// Its transaction has only 8 bytes, and its policy asks neither compliance nor observers.
+#[test]
+fn log_bytes_of_a_payout_to_a_new_address() {
+    let mut book = orders::paying_anybody();
+    let start = book.history.len();
+    let payout = orders::to_new_address(&book, 4_711);
+    pay(&mut book, payout);
+    let entries = &book.history[start..];
+    let bytes = stored_bytes(entries);
+    println!("a payout to a new address: {bytes} bytes in {} entries", entries.len());
+    assert!(bytes < 20_000, "{bytes} bytes");
+}

@@ -1,0 +1,240 @@
+//! Every change of an account's balance, and statements: the changes of one account on some days.
+
+use crate::{
+    ACCOUNTS, Column, FoldError, LoggedEvent, Owner, PAGE_LIMIT, Page, QueryError, Report, Row,
+    Rows, TRANSFERS, View, report::stored_number,
+};
+use rusqlite::{OptionalExtension as _, types::Value as Cell};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    AccountId, Amount, Date, Event, Stream, TransferId,
+    account::{AccountEvent, Cause, JournalEntry, LedgerAccount, Purpose},
+};
+
+pub static POSTINGS: Report = Report {
+    name: "postings",
+    row: "posting",
+    description: "Changes of accounts' balances. Each balance is the account's previous one, plus `received`, minus \
+                  `paid` and `fee`.",
+    key: &["position", "number"],
+    owner: Some(Owner::Account),
+    columns: &[
+        Column::integer("number", "The event's place in the entry, starting at 1."),
+        Column::id("account", "The account whose balance changed.").filterable(),
+        Column::text(
+            "asset",
+            "litecoin-regtest/ltc",
+            "What the account holds: a network and a currency on it.",
+        ),
+        Column::time("time", "When the balance changed.").sortable(),
+        Column::amount("received", "How much the account got."),
+        Column::amount(
+            "paid",
+            "How much left the account, without the network's fee. If the client had a shortfall, what the account \
+             receives pays that first.",
+        ),
+        Column::amount("fee", "How much the account paid to the network."),
+        Column::amount("balance", "What the institution owes the client afterwards."),
+        Column::amount(
+            "shortfall",
+            "What the client owes the institution afterwards, because the blockchain took back a deposit that was \
+             spent.",
+        ),
+        Column::one_of(
+            "purpose",
+            &["deposit", "payment", "network-fee", "booking", "reversal"],
+            "`network-fee`: the account paid only a transfer's fee. `booking`: money moved between accounts. \
+             `reversal`: the blockchain dropped a deposit or a payment again.",
+        ),
+        Column::text(
+            "reference",
+            "payout-4711",
+            "The number of the payout or booking in the accounting system.",
+        )
+        .filterable()
+        .optional(),
+        Column::id("deposit", "The deposit that was credited or taken back.").optional(),
+        Column::id("transaction", "The transfer that was paid or undone.").optional(),
+        Column::id("proposal", "The proposal of the booking.").filterable().optional(),
+    ],
+    fold,
+};
+
+fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
+    let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    let (entries, cause) = if let AccountEvent::Posted(posted) = event {
+        (&posted.entries, cause_columns(rows, &posted.cause, &posted.entries)?)
+    } else if let AccountEvent::HoldPosted(posted) = event {
+        let is_payment = has_purpose(&posted.entries, Purpose::Payment);
+        let purpose = if is_payment { Purpose::Payment } else { Purpose::NetworkFee };
+        (&posted.entries, transfer_columns(rows, posted.transfer, purpose)?)
+    } else {
+        return Ok(());
+    };
+    let accounts = rows.of_report(&ACCOUNTS);
+    let account = accounts.find(&[&id])?.ok_or_else(|| accounts.missing(&[&id]))?;
+    let overflow = || FoldError::Misfit(format!("account {id} moves more than 2^128 base units"));
+    let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
+    let mut row = json!({
+        "number": happened.number, "account": id, "asset": account.get("asset"), "time": happened.time,
+        "received": received, "paid": paid, "fee": fee,
+        "balance": account.get("total"), "shortfall": account.get("shortfall"),
+    });
+    if let (Value::Object(columns), Value::Object(cause)) = (&mut row, cause) {
+        columns.extend(cause);
+    }
+    rows.insert(row)
+}
+
+fn has_purpose(entries: &[JournalEntry], purpose: Purpose) -> bool {
+    entries.iter().any(|entry| entry.purpose == purpose)
+}
+
+/// The columns that say why money moved without a hold.
+fn cause_columns(
+    rows: &Rows<'_>,
+    cause: &Cause,
+    entries: &[JournalEntry],
+) -> Result<Value, FoldError> {
+    match cause {
+        Cause::Deposit(deposit) => {
+            let is_reversal = has_purpose(entries, Purpose::Reversal);
+            let purpose = if is_reversal { Purpose::Reversal } else { Purpose::Deposit };
+            Ok(json!({ "purpose": purpose, "deposit": deposit }))
+        }
+        Cause::Transfer(transfer) => transfer_columns(rows, *transfer, Purpose::Reversal),
+        Cause::Booking { proposal, reference } => {
+            Ok(json!({ "purpose": Purpose::Booking, "proposal": proposal, "reference": reference }))
+        }
+    }
+}
+
+fn transfer_columns(rows: &Rows<'_>, id: TransferId, purpose: Purpose) -> Result<Value, FoldError> {
+    let transfers = rows.of_report(&TRANSFERS);
+    let transfer = transfers.find(&[&id])?.ok_or_else(|| transfers.missing(&[&id]))?;
+    Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
+}
+
+/// The amounts that one event adds to an account, and takes from it.
+#[derive(Default)]
+struct Turnover {
+    received: Amount,
+    paid: Amount,
+    fee: Amount,
+}
+
+impl Turnover {
+    /// Returns `None` if a sum is above 2^128.
+    fn add_up(entries: &[JournalEntry]) -> Option<Self> {
+        let mut sums = Self::default();
+        for &JournalEntry { debit, credit, amount, purpose } in entries {
+            // Money that covers a shortfall comes and goes, so the client sees the whole amount that arrived.
+            let covers_shortfall = matches!(credit, LedgerAccount::Shortfall(_));
+            if covers_shortfall || matches!(credit, LedgerAccount::Client(_)) {
+                sums.received = sums.received.checked_add(amount)?;
+            }
+            if covers_shortfall || matches!(debit, LedgerAccount::Client(_)) {
+                let sum =
+                    if purpose == Purpose::NetworkFee { &mut sums.fee } else { &mut sums.paid };
+                *sum = sum.checked_add(amount)?;
+            }
+        }
+        Some(sums)
+    }
+}
+
+/// Selects the postings of an account from one day to another. Both days are included.
+#[derive(Clone, Copy, Debug)]
+pub struct StatementScope {
+    pub account: AccountId,
+    /// `None`: since the account was opened.
+    pub from: Option<Date>,
+    /// `None`: until now.
+    pub to: Option<Date>,
+}
+
+/// A page of a statement. All of its pages have the same balances.
+#[derive(Clone, PartialEq, Debug)]
+pub struct StatementPage {
+    /// The balance before the first day.
+    pub opening: Amount,
+    /// The balance after the last day.
+    pub closing: Amount,
+    pub lines: Vec<Row>,
+    /// The row after which the next page begins, if there is one.
+    pub next: Option<u64>,
+}
+
+impl View<'_> {
+    /// Reads the posting of an event, if it has one.
+    pub fn posting(&self, position: u64, number: usize) -> Result<Option<Row>, QueryError> {
+        let number = i64::try_from(number).unwrap_or(i64::MAX);
+        let key = vec![Cell::Integer(stored_number(position)), Cell::Integer(number)];
+        let mut rows = self.select(&POSTINGS, " WHERE position = ? AND number = ?", key)?;
+        Ok(rows.pop().map(|(_, row)| row))
+    }
+
+    /// Reads a page of a statement. The log's times never go back, so the days are a range of rows, and every query
+    /// finds its first row in an index.
+    pub fn statement(
+        &self,
+        scope: StatementScope,
+        page: Page,
+    ) -> Result<StatementPage, QueryError> {
+        // A time begins with its day. So the day alone sorts before all its times, and its hour 24 after them.
+        let start = scope.from.map_or(Ok(0), |day| self.last_row_before(&day.to_string()))?;
+        let end =
+            scope.to.map_or(Ok(u64::MAX), |day| self.last_row_before(&format!("{day}T24")))?;
+        let balance_after = |last_row: u64| -> Result<Amount, QueryError> {
+            let newest = self.postings_between(scope.account, 0, last_row, Page::newest(1))?;
+            newest.first().map_or(Ok(Amount::ZERO), |(_, row)| row.read("balance"))
+        };
+        let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
+        let mut rows = self.postings_between(scope.account, start, end, page.and_one_more())?;
+        let next = page.cut(&mut rows, |(number, _)| *number);
+        Ok(StatementPage {
+            opening: balance_after(start)?,
+            closing: balance_after(end)?,
+            lines: rows.into_iter().map(|(_, row)| row).collect(),
+            next,
+        })
+    }
+
+    /// The number of the last posting of any account before a time, or 0.
+    fn last_row_before(&self, time: &str) -> Result<u64, QueryError> {
+        let sql = "SELECT row FROM postings INDEXED BY postings_sorted_by_time
+                   WHERE time < ? ORDER BY time DESC, row DESC LIMIT 1";
+        let mut query = self.db().prepare_cached(sql)?;
+        let number = query.query_row([time], |row| row.get::<_, i64>(0)).optional()?;
+        Ok(number.unwrap_or_default().unsigned_abs())
+    }
+
+    /// Reads a page of an account's postings after the row `start`, up to and with the row `end`. Each has its number.
+    fn postings_between(
+        &self,
+        account: AccountId,
+        mut start: u64,
+        mut end: u64,
+        page: Page,
+    ) -> Result<Vec<(u64, Row)>, QueryError> {
+        // SQLite uses only one bound on each side to search an index.
+        match page.after {
+            Some(after) if page.newest_first => end = end.min(after.saturating_sub(1)),
+            Some(after) => start = start.max(after),
+            None => {}
+        }
+        let order = if page.newest_first { "DESC" } else { "ASC" };
+        let condition = format!(
+            " INDEXED BY postings_by_account WHERE account = ? AND row > ? AND row <= ? ORDER BY row {order} LIMIT ?"
+        );
+        let values = vec![
+            Cell::Text(account.to_string()),
+            Cell::Integer(stored_number(start)),
+            Cell::Integer(stored_number(end)),
+            Cell::Integer(page.limit.into()),
+        ];
+        self.select(&POSTINGS, &condition, values)
+    }
+}

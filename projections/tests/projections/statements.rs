@@ -1,0 +1,158 @@
+//! Postings, statements and bookings in the reports.
+
+use crate::{
+    histories::house,
+    questions::{read_model, row, rows},
+    world::{CLIENT, LTC, ORDER, World, question, transfer},
+};
+use serde_json::{Value, json};
+use strongroom_domain::{Bytes, Command, statement::Answer, transfer::AttemptSigned};
+use strongroom_projections::{
+    Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
+};
+
+/// The house after a deposit of 500,000 to its account in LTC.
+async fn funded() -> World {
+    let mut world = house().await;
+    world.see(LTC, 1, 500_000).await.unwrap();
+    world.credit(LTC, 1).await.unwrap();
+    world
+}
+
+fn postings(projections: &Projections) -> Vec<Row> {
+    rows(projections, &POSTINGS, Filter::equals("account", LTC.account()))
+}
+
+fn figures(posting: &Row) -> [&str; 6] {
+    ["purpose", "received", "paid", "fee", "balance", "shortfall"].map(|name| posting.text(name))
+}
+
+#[tokio::test]
+async fn a_payout_and_its_reversal_have_the_orders_reference() {
+    let mut world = funded().await;
+    let id = transfer(ORDER);
+    let intent = world.intent(LTC, ORDER, 100_000, 1_000);
+    world.request(intent, ORDER).await.unwrap();
+    for approver in 0..2 {
+        world.answer(question(ORDER), approver, Answer::Approve).await.unwrap();
+    }
+    world.authorise(ORDER, 1, Bytes(vec![1]), 900).await.unwrap();
+    let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![7]), transaction: "ab".repeat(32) };
+    world.act(Command::RecordSigned { transfer: id, signed }).await.unwrap();
+    world.act(Command::RecordBroadcast { transfer: id, attempt: 1 }).await.unwrap();
+    world.confirm(ORDER, 100_000, 700, 399_300).await.unwrap();
+    world.act(Command::ReorganiseTransfer { transfer: id }).await.unwrap();
+    let (projections, _directory) = read_model(&world).await;
+    let lines = postings(&projections);
+    assert_eq!(figures(&lines[1]), ["payment", "0", "100000", "700", "399300", "0"]);
+    assert_eq!(figures(&lines[2]), ["reversal", "100700", "0", "0", "500000", "0"]);
+    for line in &lines[1..] {
+        assert_eq!((line.text("reference"), line.get("transaction")), ("payout-4711", &json!(id)));
+    }
+    let ordered = rows(&projections, &TRANSFERS, Filter::equals("reference", "payout-4711"));
+    assert_eq!(ordered[0].text("ordered"), "2026-11-22");
+}
+
+#[tokio::test]
+async fn a_shortfall_is_paid_by_what_the_account_receives_next() {
+    let mut world = funded().await;
+    let other = world.open_for_another_client(1).await;
+    world.book("trades", &[(LTC.account(), 400_000)], &[(other, 400_000)]).await;
+    world.act(Command::ReorganiseDeposit { deposit: World::deposit_id(LTC, 1) }).await.unwrap();
+    world.book("refund", &[(other, 150_000)], &[(LTC.account(), 150_000)]).await;
+    world.see(LTC, 3, 300_000).await.unwrap();
+    world.credit(LTC, 3).await.unwrap();
+    let (projections, _directory) = read_model(&world).await;
+    let expected = [
+        ["deposit", "500000", "0", "0", "500000", "0"],
+        ["booking", "0", "400000", "0", "100000", "0"],
+        ["reversal", "0", "100000", "0", "0", "400000"],
+        ["booking", "150000", "150000", "0", "0", "250000"],
+        ["deposit", "300000", "250000", "0", "50000", "0"],
+    ];
+    assert_eq!(postings(&projections).iter().map(figures).collect::<Vec<_>>(), expected);
+    let asset = LTC.network.native_asset();
+    let sides = projections.view(|view| Ok(view.balances()?[&asset].all())).unwrap().unwrap();
+    assert_eq!(sides.debits, sides.credits);
+}
+
+#[tokio::test]
+async fn a_client_sees_only_their_own_part_of_a_booking() {
+    let mut world = funded().await;
+    let other = world.open_for_another_client(1).await;
+    let proposal = world.book("trades", &[(LTC.account(), 7)], &[(other, 7)]).await;
+    let (projections, _directory) = read_model(&world).await;
+    let booking = Filter::equals("proposal", proposal);
+    assert_eq!(rows(&projections, &POSTINGS, booking.clone()).len(), 2);
+    let own = booking.of_clients(Some([CLIENT].into()));
+    let lines = rows(&projections, &POSTINGS, own.clone());
+    let [line] = lines.as_slice() else { panic!("{lines:?}") };
+    assert_eq!((line.get("account"), line.text("reference")), (&json!(LTC.account()), "trades"));
+    assert!(rows(&projections, &PROPOSALS, own).is_empty());
+}
+
+#[tokio::test]
+async fn a_large_booking_has_its_sums_instead_of_its_accounts() {
+    let mut world = funded().await;
+    let mut payees = Vec::new();
+    for number in 1..=10 {
+        payees.push((world.open_for_another_client(number).await, 5));
+    }
+    let small = world.book("small", &[(LTC.account(), 45)], &payees[1..]).await;
+    let large = world.book("large", &[(LTC.account(), 50)], &payees).await;
+    let (projections, _directory) = read_model(&world).await;
+    let listed = row(&projections, &PROPOSALS, small);
+    assert_eq!(listed.get("subject")["book"]["to"].as_object().unwrap().len(), 9);
+    let summed = row(&projections, &PROPOSALS, large);
+    let order = json!({ "reference": "large", "ordered": "2026-11-22", "from": {}, "to": {} });
+    assert_eq!(summed.get("subject")["book"], order);
+    let sums = json!({ "litecoin-regtest/ltc": "50" });
+    assert_eq!(summed.get("booking"), &json!({ "accounts": 11, "sums": sums }));
+    assert_eq!(rows(&projections, &PROPOSALS, Filter::default())[0].get("booking"), &Value::Null);
+}
+
+/// The account has 500,000 after 22 November, and books away 1, 2 and 4 on each of the next three days.
+async fn four_days() -> (Projections, tempfile::TempDir) {
+    let mut world = funded().await;
+    let other = world.open_for_another_client(1).await;
+    for amount in [1, 2, 4] {
+        world.wait(86_400);
+        world.book("fees", &[(LTC.account(), amount)], &[(other, amount)]).await;
+    }
+    read_model(&world).await
+}
+
+/// An empty text stands for no day.
+fn days(from: &str, to: &str) -> StatementScope {
+    StatementScope { account: LTC.account(), from: from.parse().ok(), to: to.parse().ok() }
+}
+
+#[tokio::test]
+async fn a_statement_has_the_balances_before_and_after_its_days() {
+    let (projections, _directory) = four_days().await;
+    for (scope, opening, lines, closing) in [
+        (days("", ""), 0, 4, 499_993),
+        (days("2026-11-23", "2026-11-24"), 500_000, 2, 499_997),
+        (days("2026-11-24", "2026-11-24"), 499_999, 1, 499_997),
+        (days("", "2026-11-21"), 0, 0, 0),
+        (days("2026-11-26", "9999-12-31"), 499_993, 0, 499_993),
+    ] {
+        let page = projections.view(|view| view.statement(scope, Page::oldest(100))).unwrap();
+        let actual = (page.opening.units(), page.lines.len(), page.closing.units());
+        assert_eq!(actual, (opening, lines, closing), "{scope:?}");
+    }
+}
+
+#[tokio::test]
+async fn a_statement_is_paged_both_ways_within_its_days() {
+    let (projections, _directory) = four_days().await;
+    let scope = days("2026-11-23", "2026-11-24");
+    let read = |page: Page| projections.view(|view| view.statement(scope, page)).unwrap();
+    for (page, paid) in [(Page::oldest(1), ["1", "2"]), (Page::newest(1), ["2", "1"])] {
+        let first = read(page);
+        let second = read(page.after(first.next.unwrap()));
+        assert_eq!([first.lines[0].text("paid"), second.lines[0].text("paid")], paid);
+        assert_eq!((second.opening, second.closing), (first.opening, first.closing));
+        assert_eq!(second.next, None);
+    }
+}

@@ -1,0 +1,219 @@
+//! Makes a deployment ready for the program in `examples/exchange`: hot wallets, two programs that approve, the machine
+//! of the accounting system, and a policy by which these wallets pay anybody. For the quick start and a test.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::{Value, json};
+use strongroom_domain::{Asset, Network, key::Protocol};
+
+use super::{
+    ComplianceServer, Deployment, Desk, Person, compliance::enrol_key, programs::run, write_private,
+};
+use crate::{
+    journey::{Custody, FIRST_DESTINATION, text},
+    regtest::process::{Process, free_port},
+};
+
+/// The example's path in the repository.
+pub const EXCHANGE_PROGRAM: &str = "examples/exchange/exchange.py";
+
+/// One ether, in wei.
+const ETHER: u128 = 1_000_000_000_000_000_000;
+/// One litecoin, in litoshis.
+const LITECOIN: u128 = 100_000_000;
+/// The most wei that a wallet pays within a day.
+pub const MAX_ETHER_A_DAY: u128 = 10 * ETHER;
+/// The most litoshis that a wallet pays within a day. That is enough for 20 runs of the example.
+const MAX_LITECOIN_A_DAY: u128 = 100 * LITECOIN;
+/// The most base units of each token that a wallet pays within a day.
+const MAX_TOKENS_A_DAY: u128 = 50_000_000_000;
+
+/// The allowlist's name for everybody.
+const ANYBODY: &str = "clients";
+
+/// The bytes before an Ed25519 key in PKCS #8 (RFC 8410, section 7), which `openssl` reads.
+const PKCS8_PREFIX: &str = "302e020100300506032b657004220420";
+
+/// The programs run until this is dropped.
+pub struct Exchange {
+    /// The hot wallet on Litecoin, with the exchange's own account.
+    pub litecoin: Custody,
+    /// The hot wallet on Ethereum, with the exchange's own account.
+    pub ether: Custody,
+    /// The port on which the programs ask for orders. Only the example listens there, while it runs.
+    pub orders_port: u16,
+    /// The example's only argument.
+    pub settings: PathBuf,
+    _programs: [Process; 2],
+}
+
+impl Exchange {
+    /// The deployment's observer must be running, because the exchange's own money is deposited here.
+    pub fn open(strongroom: &Deployment, compliance: &ComplianceServer) -> Self {
+        let desk = &strongroom.desk;
+        // This comes first, so that the compliance server has read it before the example begins.
+        let key_file = strongroom.root.join("people").join("accounting.pem");
+        let machine = enrol_accounting(desk, &key_file);
+        let litecoin = desk.custody(Network::LITECOIN_REGTEST);
+        // Only a key in shares has an address for each client.
+        let ether_key = desk.key_of(Protocol::Dkls23Secp256k1);
+        let ether = desk.custody_with(ether_key, Network::ETHEREUM_DEV);
+        // With this money, no payout waits until clients' deposits have moved to the wallet's own address.
+        for (own_funds, amount) in [(&litecoin, 5 * LITECOIN), (&ether, 2 * MAX_ETHER_A_DAY)] {
+            let symbol = own_funds.network.symbol();
+            desk.label_wallet(own_funds, &format!("Exchange {symbol}"));
+            desk.label_client(own_funds, &format!("The exchange's own {symbol}"));
+            strongroom.deposit(own_funds, amount);
+        }
+        // These moves are paid by an account of the same wallet, so that the wallet has what its accounts are owed.
+        desk.keep_up(&ether);
+
+        let orders_port = free_port();
+        let programs = ["exchange-program-1", "exchange-program-2"]
+            .map(|name| start_program(strongroom, name, orders_port));
+        let_programs_pay(desk, &litecoin, &ether);
+
+        let nodes = &strongroom.networks;
+        let mut settings = json!({
+            "server": desk.url, "token_file": desk.institution.initiator.token_file,
+            "compliance": compliance.pages, "machine": machine, "key_file": key_file,
+            "orders_port": orders_port, "assets": {},
+            "nodes": {
+                "litecoin": nodes.litecoin.url(), "litecoin_cookie_file": nodes.litecoin.cookie_file(),
+                "ethereum": nodes.ethereum.url(),
+            },
+        });
+        for own_funds in [&litecoin, &ether] {
+            let asset = own_funds.network.native_asset().to_string();
+            settings["assets"][asset] =
+                json!({ "wallet": own_funds.wallet, "own_account": own_funds.account });
+        }
+        let file = strongroom.root.join("exchange.json");
+        std::fs::write(&file, format!("{settings:#}\n")).expect("a file");
+        Self { litecoin, ether, orders_port, settings: file, _programs: programs }
+    }
+
+    /// Runs the example, and returns what it printed.
+    pub fn run_day(&self) -> String {
+        let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(EXCHANGE_PROGRAM);
+        run(Command::new("python3").arg(program).arg(&self.settings))
+    }
+
+    /// Returns the rows of the accounts that the example has opened for its clients in one of the two wallets.
+    pub fn client_accounts(desk: &Desk, own_funds: &Custody) -> Vec<Value> {
+        let client = desk.initiator();
+        let addresses =
+            client.get(&format!("/addresses?wallet={}&limit=500", own_funds.wallet)).ok();
+        let addresses = addresses["items"].as_array().expect("a list").iter();
+        let accounts = addresses.filter_map(|address| address["account"].as_str());
+        let row =
+            |account: &str| client.get(&format!("/accounts/{account}")).ok()["account"].take();
+        accounts.filter(|account| *account != own_funds.account).map(row).collect()
+    }
+
+    /// Makes a proof of reserves, and checks that each client's file has their balances after the trades. Returns the
+    /// folder that everybody gets, and the file of one of these clients. The server must reconcile already.
+    pub fn prove_reserves(&self, strongroom: &Deployment) -> (PathBuf, PathBuf) {
+        let (public, _) = strongroom.prove_reserves_into("reserves-after-trades");
+        let mut files = Vec::new();
+        for own_funds in [&self.litecoin, &self.ether] {
+            for account in Self::client_accounts(&strongroom.desk, own_funds) {
+                let client = text(&account, "client");
+                let last_byte = &client[client.len() - 2..];
+                let file = public.with_file_name(format!("clients/{last_byte}/{client}.jsonl"));
+                let claims = std::fs::read_to_string(&file).expect("a client's file");
+                let mut claims = claims.lines().map(|line| line.parse::<Value>().expect("JSON"));
+                let claim = claims.find(|claim| claim["asset"] == account["asset"]);
+                assert_eq!(claim.expect("a claim")["amount"], account["total"], "{account}");
+                files.push(file);
+            }
+        }
+        (public, files.pop().expect("a client of the exchange"))
+    }
+}
+
+/// Enrols a program, and starts it in a folder with its name.
+fn start_program(strongroom: &Deployment, name: &str, orders_port: u16) -> Process {
+    let desk = &strongroom.desk;
+    let orders = format!("http://127.0.0.1:{orders_port}/orders");
+    let command = Person::program(strongroom, name).follow(&desk.programs, &desk.url, &orders);
+    let folder = strongroom.root.join(name);
+    std::fs::create_dir_all(&folder).expect("a folder");
+    Process::start(command, &folder, || true)
+}
+
+/// Creates the key with which the accounting system signs its requests to the compliance server. Returns the machine's id.
+fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
+    let key = ed25519_dalek::SigningKey::generate(&mut rand::rngs::OsRng);
+    let mut pkcs8 = hex::decode(PKCS8_PREFIX).expect("hexadecimal digits");
+    pkcs8.extend(key.to_bytes());
+    let encoded = STANDARD.encode(pkcs8);
+    let pem = format!("-----BEGIN PRIVATE KEY-----\n{encoded}\n-----END PRIVATE KEY-----\n");
+    write_private(key_file, pem);
+    enrol_key(desk, &hex::encode(key.verifying_key().to_bytes()), "initiator")
+}
+
+/// Enacts a policy by which programs approve bookings, and payouts to anybody from these two wallets. People still
+/// approve payments to listed destinations, and other wallets pay only these.
+fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
+    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+    let networks = [litecoin.network, ether.network];
+    keep_people_to_the_list(&mut policy, networks);
+    let destinations = policy["destinations"].as_array_mut().expect("a list");
+    destinations.extend(
+        networks.map(|network| json!({ "network": network, "address": "any", "label": ANYBODY })),
+    );
+
+    let programs = json!([{ "approvals": 2, "group": "programs" }]);
+    // A rule for certain destinations doesn't concern deposits, whose senders the example's clients don't prove.
+    let payouts = json!({
+        "assets": networks.map(Network::native_asset), "wallets": [litecoin.wallet, ether.wallet],
+        "destinations": [ANYBODY],
+    });
+    let travel_rule = json!({ "cleared": { "check": "travel-rule", "max_age_s": 86_400 } });
+    let mut rules = vec![
+        json!({ "id": "payouts", "scope": payouts, "demand": "permit" }),
+        json!({ "id": "payouts-travel-rule", "scope": payouts, "demand": travel_rule }),
+        json!({ "id": "payouts-by-programs", "scope": payouts, "demand": { "approvals": { "require": programs } } }),
+        daily_limit(litecoin.network.native_asset(), MAX_LITECOIN_A_DAY),
+        daily_limit(ether.network.native_asset(), MAX_ETHER_A_DAY),
+    ];
+    // With `any` on a network, each asset there needs a limit.
+    for token in policy["tokens"].as_object().into_iter().flat_map(serde_json::Map::keys) {
+        rules.push(daily_limit(token.parse().expect("an asset"), MAX_TOKENS_A_DAY));
+    }
+    policy["rules"].as_array_mut().expect("a list").extend(rules);
+    policy["bookings"] = programs;
+    policy["compliance"]["travel_rule"] = json!({
+        "proof_days": 365, "near": [], "near_days": 3, "far_days": 5, "unanswered": "people",
+    });
+    desk.enact(policy);
+}
+
+/// Limits the charter's permit, and its rules that ask people on these networks, to destinations that are listed one by one.
+fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
+    let destinations = policy["destinations"].as_array().expect("a list").iter();
+    let mut labels: Vec<_> = destinations.map(|destination| text(destination, "label")).collect();
+    // An empty list would mean all destinations.
+    if labels.is_empty() {
+        labels.push(FIRST_DESTINATION.to_owned());
+    }
+    let asking_people = networks.map(|network| format!("amounts-{network}"));
+    let mut narrowed = 0;
+    for rule in policy["rules"].as_array_mut().expect("a list") {
+        let id = text(rule, "id");
+        if id == "what-we-pay" || asking_people.contains(&id) {
+            rule["scope"] = json!({ "destinations": labels });
+            narrowed += 1;
+        }
+    }
+    assert_eq!(narrowed, 3, "the charter has a permit, and a rule for each network");
+}
+
+fn daily_limit(asset: Asset, units: u128) -> Value {
+    let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
+    let most = json!({ "amount": { "asset": asset, "units": units.to_string() } });
+    json!({ "id": id, "demand": { "velocity": { "window_s": 86_400, "per": "wallet", "most": most } } })
+}

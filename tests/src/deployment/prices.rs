@@ -1,0 +1,54 @@
+//! Test prices: `strongroom price follow` reads them from a source in this program, and signs them for the server.
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+
+use super::Deployment;
+use crate::{
+    journey::TIMEOUT,
+    regtest::{LightningNetwork, process::Process, serve_json},
+};
+
+/// The program that signs the prices. It runs as long as this exists.
+pub struct TestPrices {
+    _process: Process,
+}
+
+impl Deployment {
+    /// Puts a price source into the policy, restarts the server with it, and waits until the log has all prices. An
+    /// asset can have a price before its network runs, or before the policy admits it.
+    pub fn follow_test_prices(&mut self) -> TestPrices {
+        let folder = self.root.join("prices");
+        let key = self.desk.programs.create_key(&folder)["public_key"].take();
+        let prices = [
+            (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
+            (Network::ETHEREUM_DEV.native_asset(), "3000"),
+            (Network::BITCOIN_REGTEST.native_asset(), "100000"),
+            (LightningNetwork::NETWORK.native_asset(), "100000"),
+            ("ethereum-dev/usdx".parse().expect("an asset"), "1"),
+        ];
+        let url = serve_json(move |_| json!(prices.map(|(_, price)| price)));
+        // The prices never change, and each renewal is an entry of the log.
+        let mut config = "reference = \"usd\"\nevery_s = 3600\nout = \"signed.jsonl\"\n".to_owned();
+        for (index, (asset, _)) in prices.iter().enumerate() {
+            config += &format!("\n[assets.\"{asset}\"]\nurl = {url:?}\npointer = \"/{index}\"\n");
+        }
+        std::fs::write(folder.join("prices.toml"), config).expect("a file");
+        let mut follow = self.desk.programs.server();
+        follow.args(["price", "follow", "--key", "key", "--passphrase-file", "passphrase"]);
+        follow.current_dir(&folder);
+        let signed = folder.join("signed.jsonl");
+        let process = Process::start(follow, &folder, || signed.exists());
+
+        // The policy comes first, because the server doesn't submit a refused price again.
+        let mut policy = self.desk.initiator().get("/policy").ok()["policy"].take();
+        policy["prices"] = json!({ "key": key, "reference": "usd", "max_age_s": 86_400 });
+        self.desk.enact(policy);
+        self.server.add(&format!("\n[prices]\nfile = {signed:?}\n"));
+        self.restart_server(|_| ());
+        let has_all = |page: &Value| page["items"].get(prices.len() - 1).is_some();
+        self.desk.client(&self.desk.institution.auditor).wait("/prices", TIMEOUT, has_all);
+        println!("   prices    made up, in usd, and signed by `strongroom price follow`");
+        TestPrices { _process: process }
+    }
+}

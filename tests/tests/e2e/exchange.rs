@@ -1,0 +1,223 @@
+//! A day of an exchange, by the program in `examples/exchange` and with the setup of the quick start. Afterwards a thief
+//! tries what the table in `docs/integrate/exchange.md` says. A stolen server can request anything in the initiator's
+//! name, so the thief has the initiator's token.
+
+use std::process::Command;
+use std::time::SystemTime;
+
+use serde_json::{Value, json};
+use strongroom_domain::{Date, Network};
+use strongroom_tests::approving::{Orders, serve_orders};
+use strongroom_tests::deployment::{
+    ComplianceServer, Deployment, Exchange, MAX_ETHER_A_DAY, Networks,
+};
+use strongroom_tests::journey::{TIMEOUT, address_of_nobody, amounts, text};
+
+use super::spine::the_audit_agrees;
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+
+/// More than half of what the hot wallet pays in a day.
+const LARGE: u128 = MAX_ETHER_A_DAY / 10 * 6;
+const SMALL: u128 = MAX_ETHER_A_DAY / 100;
+
+#[test]
+fn an_exchange_runs_its_day_without_people() {
+    let root = tempfile::tempdir().unwrap();
+    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    strongroom.reconcile();
+    strongroom.enrol_observer("poll_ms = 200");
+    strongroom.observer().start();
+    let listed = address_of_nobody(NETWORK);
+    let compliance = ComplianceServer::start(&strongroom, "529900T8BM49AURSDO55", &listed);
+    let exchange = Exchange::open(&strongroom, &compliance);
+
+    let report = exchange.run_day();
+    println!("{report}");
+    assert!(report.contains("paid      20 new addresses"), "{report}");
+    assert_eq!(report.matches("agreed").count(), 2, "{report}");
+    let (public, file) = exchange.prove_reserves(&strongroom);
+    let mut check = Command::new("python3");
+    check.arg(public.join("check.py")).arg(file).arg(public.join("epoch.receipt"));
+    let checked = check.output().unwrap();
+    assert!(checked.status.success(), "{checked:?}");
+    assert!(!String::from_utf8_lossy(&checked.stdout).contains("held less"), "{checked:?}");
+    each_line_of_a_statement_has_a_receipt(&strongroom, &exchange);
+
+    let thief = Thief::new(&strongroom, &exchange, &compliance);
+    let unordered = thief.request(&thief.payout("nobody-ordered-it", SMALL));
+    thief.changed_payouts_are_declined();
+    thief.a_changed_booking_is_declined();
+    thief.the_fee_stays_below_the_policys_cap();
+    thief.true_orders_stop_at_the_hot_wallets_limit();
+    thief.other_wallets_pay_no_stranger();
+    // Meanwhile the programs have answered later proposals, so they have seen this one.
+    strongroom.desk.wait_for(&unordered, &["awaiting-approval"]);
+    let loot =
+        strongroom.networks.ethereum.must("eth_getBalance", json!([thief.address, "latest"]));
+    assert_eq!(loot, format!("{LARGE:#x}"), "only the true order was paid");
+
+    the_audit_agrees(&strongroom);
+    strongroom.stop();
+}
+
+/// The first client has deposited ether, and sold it. The second one has bought ether, and withdrawn some.
+fn each_line_of_a_statement_has_a_receipt(strongroom: &Deployment, exchange: &Exchange) {
+    let desk = &strongroom.desk;
+    let client = desk.initiator();
+    let policy = strongroom.root.join("policy").display().to_string();
+    std::fs::write(&policy, client.text("/log/policy")).unwrap();
+    let receipt = strongroom.root.join("line.receipt").display().to_string();
+    for account in &Exchange::client_accounts(desk, &exchange.ether)[..2] {
+        let statement =
+            client.get(&format!("/accounts/{}/statement", text(account, "account"))).ok();
+        let lines = statement["lines"].as_array().unwrap();
+        assert_eq!(lines.len(), 2, "{statement}");
+        for line in lines {
+            let path = text(line, "receipt");
+            std::fs::write(&receipt, client.text(path.trim_start_matches("/api/v1"))).unwrap();
+            let (code, report) = desk.replay(&["receipt", &receipt, "--policy", &policy]);
+            assert_eq!(code, 0, "{report}");
+        }
+    }
+}
+
+/// Wants the ether in the exchange's own account.
+struct Thief<'a> {
+    strongroom: &'a Deployment,
+    exchange: &'a Exchange,
+    orders: Orders,
+    address: String,
+    today: Date,
+}
+
+impl<'a> Thief<'a> {
+    /// Compliance clears payments to the thief's address, so that only programs and limits are in the way.
+    fn new(
+        strongroom: &'a Deployment,
+        exchange: &'a Exchange,
+        compliance: &ComplianceServer,
+    ) -> Self {
+        let address = address_of_nobody(NETWORK);
+        let client = strongroom.desk.client_id(&exchange.ether);
+        let person = strongroom.root.join("person.json").display().to_string();
+        let details = json!({ "names": ["Example Exchange"], "is_company": true, "country": "AT" });
+        std::fs::write(&person, details.to_string()).unwrap();
+        compliance.run(&["data", "add", &client, "--purpose", "identity", "--person", &person]);
+        let network = NETWORK.name();
+        compliance.run(&[
+            "travel",
+            "payee",
+            &client,
+            "--network",
+            network,
+            "--address",
+            &address,
+            "--own",
+        ]);
+        let today = Date::of(SystemTime::now().into());
+        Self { strongroom, exchange, orders: serve_orders(exchange.orders_port), address, today }
+    }
+
+    fn payout(&self, reference: &str, amount: u128) -> Value {
+        let own_funds = &self.exchange.ether;
+        json!({
+            "reference": reference, "ordered": self.today, "account": own_funds.account, "wallet": own_funds.wallet,
+            "asset": NETWORK.native_asset(), "amount": amount.to_string(), "destination": self.address,
+        })
+    }
+
+    /// Lets the accounting system have this order.
+    fn store(&self, reference: &str, order: Value) {
+        self.orders.lock().unwrap().insert(reference.to_owned(), order);
+    }
+
+    /// Returns the transfer's id.
+    fn request(&self, payout: &Value) -> String {
+        text(&self.strongroom.desk.initiator().post("/transactions", payout).ok(), "transaction")
+    }
+
+    /// Returns the rule that refuses the payout, and the reason.
+    fn refusal(&self, payout: &Value) -> String {
+        let answer = self.strongroom.desk.initiator().post("/transactions", payout);
+        format!("{}: {}", answer.refused(), text(&answer.body, "detail"))
+    }
+
+    fn changed_payouts_are_declined(&self) {
+        for (field, ordered) in
+            [("amount", (SMALL - 1).to_string()), ("destination", address_of_nobody(NETWORK))]
+        {
+            let reference = format!("another-{field}");
+            let payout = self.payout(&reference, SMALL);
+            let mut order = payout.clone();
+            order[field] = json!(ordered);
+            self.store(&reference, order);
+            self.strongroom.desk.wait_for(&self.request(&payout), &["rejected"]);
+        }
+    }
+
+    fn a_changed_booking_is_declined(&self) {
+        let desk = &self.strongroom.desk;
+        let own_funds = &self.exchange.ether;
+        let accomplice = text(&Exchange::client_accounts(desk, own_funds)[0], "account");
+        let booking = |amount: u128| {
+            let amount = amount.to_string();
+            json!({ "subject": { "book": {
+                "reference": "interest", "ordered": self.today,
+                "from": { &own_funds.account: amount }, "to": { &accomplice: amount },
+            }}})
+        };
+        self.store("interest", booking(1));
+        let proposal = text(&desk.initiator().post("/proposals", &booking(LARGE)).ok(), "proposal");
+        let is_declined = |answer: &Value| answer["proposal"]["state"] == "rejected";
+        desk.initiator().wait(&format!("/approvals/{proposal}"), TIMEOUT, is_declined);
+        assert_eq!(desk.available(&accomplice), 0);
+    }
+
+    /// The order names no fee, so the server chooses it.
+    fn the_fee_stays_below_the_policys_cap(&self) {
+        let mut payout = self.payout("expensive", SMALL);
+        self.store("expensive", payout.clone());
+        payout["fee_cap"] = json!(SMALL.to_string());
+        let refusal = self.refusal(&payout);
+        assert!(refusal.starts_with("fee-cap"), "{refusal}");
+    }
+
+    /// Here the thief has the accounting system too.
+    fn true_orders_stop_at_the_hot_wallets_limit(&self) {
+        let first = self.payout("first", LARGE);
+        self.store("first", first.clone());
+        self.strongroom.settle(NETWORK, &self.request(&first));
+        let repeated = self.refusal(&self.payout("first", SMALL));
+        assert!(repeated.starts_with("id-taken"), "{repeated}");
+        let second = self.payout("second", LARGE);
+        self.store("second", second.clone());
+        let refusal = self.refusal(&second);
+        assert!(refusal.contains("wallet-a-day-eth"), "{refusal}");
+    }
+
+    fn other_wallets_pay_no_stranger(&self) {
+        let other = self.strongroom.desk.custody(NETWORK);
+        self.strongroom.deposit(&other, amounts(NETWORK).0);
+        let mut payout = self.payout("elsewhere", SMALL);
+        payout["wallet"] = json!(other.wallet);
+        payout["account"] = json!(other.account);
+        let refusal = self.refusal(&payout);
+        assert!(refusal.starts_with("policy"), "{refusal}");
+    }
+}
+
+#[test]
+fn the_guide_quotes_the_program() {
+    let guide = include_str!("../../../docs/integrate/exchange.md");
+    let program = concat!(
+        include_str!("../../../examples/exchange/exchange.py"),
+        include_str!("../../../examples/exchange/servers.py")
+    );
+    let quotes: Vec<_> = guide.split("```python\n").skip(1).collect();
+    assert!(quotes.len() > 5);
+    for quote in quotes {
+        let (code, _) = quote.split_once("```").unwrap();
+        assert!(program.contains(code), "the program doesn't have:\n{code}");
+    }
+}

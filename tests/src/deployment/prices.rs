@@ -6,7 +6,7 @@ use strongroom_domain::Network;
 use super::Deployment;
 use crate::{
     journey::TIMEOUT,
-    regtest::{LightningNetwork, process::Process, serve_json},
+    regtest::{process::Process, serve_json},
 };
 
 /// The program that signs the prices. It runs as long as this exists.
@@ -24,7 +24,6 @@ impl Deployment {
             (Network::LITECOIN_REGTEST.native_asset(), "80.25"),
             (Network::ETHEREUM_DEV.native_asset(), "3000"),
             (Network::BITCOIN_REGTEST.native_asset(), "100000"),
-            (LightningNetwork::NETWORK.native_asset(), "100000"),
             ("ethereum-dev/usdx".parse().expect("an asset"), "1"),
         ];
         let url = serve_json(move |_| json!(prices.map(|(_, price)| price)));

@@ -13,43 +13,31 @@ use crate::{
     failure::Failure,
 };
 
+/// Lists the roles that may read about custody, and further ones.
+macro_rules! readers_and {
+    ($($role:expr),*) => {
+        &[
+            Role::Viewer,
+            Role::Initiator,
+            Role::Approver,
+            Role::Officer,
+            Role::KeyCustodian,
+            Role::Compliance,
+            Role::Auditor,
+            Role::Regulator,
+            $($role),*
+        ]
+    };
+}
+
 /// Everybody who may read about custody. An administrator runs the system, but sees no funds.
-pub const READERS: &[Role] = &[
-    Role::Viewer,
-    Role::Initiator,
-    Role::Approver,
-    Role::Officer,
-    Role::KeyCustodian,
-    Role::Compliance,
-    Role::Auditor,
-    Role::Regulator,
-];
+pub const READERS: &[Role] = readers_and![];
 
 /// Everybody who may follow the log: the [`READERS`], and observers.
-pub const LOG_READERS: &[Role] = &[
-    Role::Viewer,
-    Role::Initiator,
-    Role::Approver,
-    Role::Officer,
-    Role::KeyCustodian,
-    Role::Compliance,
-    Role::Auditor,
-    Role::Regulator,
-    Role::Observer,
-];
+pub const LOG_READERS: &[Role] = readers_and![Role::Observer];
 
 /// Everybody who may read the names of people. Observers may not, because other companies run them.
-pub const NAME_READERS: &[Role] = &[
-    Role::Viewer,
-    Role::Initiator,
-    Role::Approver,
-    Role::Officer,
-    Role::KeyCustodian,
-    Role::Compliance,
-    Role::Auditor,
-    Role::Regulator,
-    Role::Administrator,
-];
+pub const NAME_READERS: &[Role] = readers_and![Role::Administrator];
 
 /// Everybody who may see alarms, because an alarm names the role that can end it. Regulators can end none.
 pub const OPERATORS: &[Role] = &[

@@ -85,30 +85,30 @@ pub async fn default_fee_cap(
     let Some(mut transfer) = bus.read(|state| with_highest_cap(state, intent, maker, now)) else {
         return smallest;
     };
-    let highest = transfer.intent.fee_cap;
+    let max_cap = transfer.intent.fee_cap;
     // Planners demand that the wallet has the whole cap, although the fee is usually far lower.
     let in_wallet = bus
         .read(|state| funds(state, intent).map(|funds| funds.total(intent.network.native_asset())));
     let left_in_wallet = in_wallet.and_then(|total| left_for_fee(intent, total));
-    transfer.intent.fee_cap = left_in_wallet.map_or(highest, |left| left.min(highest));
+    transfer.intent.fee_cap = left_in_wallet.map_or(max_cap, |left| left.min(max_cap));
     let available =
         bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.claim().ok()?.available()));
     let left_in_account = available.and_then(|available| left_for_fee(intent, available));
-    let left = left_in_wallet.into_iter().chain(left_in_account).min();
-    let ample = Amount::new(highest.units() / AMPLE_DIVISOR);
-    let (needed, wanted) = match estimate_fee(bus, nodes, &transfer).await {
+    let left_for_cap = left_in_wallet.into_iter().chain(left_in_account).min();
+    let quarter_of_limit = Amount::new(max_cap.units() / AMPLE_DIVISOR);
+    let (min_cap, preferred_cap) = match estimate_fee(bus, nodes, &transfer).await {
         Ok(FeeEstimate::Planned(fee)) => {
             let multiple = Amount::new(fee.units().saturating_mul(FEE_CAP_FACTOR));
             // Other payments can take the UTXOs of this estimate first, and then it needs many small ones.
             let has_utxos =
                 bus.read(|state| funds(state, intent).is_some_and(|funds| funds.coins().is_ok()));
-            (fee, if has_utxos { multiple.max(ample) } else { multiple })
+            (fee, if has_utxos { multiple.max(quarter_of_limit) } else { multiple })
         }
-        Ok(FeeEstimate::Unknown(_)) | Err(_) => (ample, highest),
+        Ok(FeeEstimate::Unknown(_)) | Err(_) => (quarter_of_limit, max_cap),
     };
     // With less than it needs, the payment would be stuck. It is better that it is refused for the lack of money.
-    let affordable = left.map_or(wanted, |left| left.max(needed));
-    wanted.min(affordable).min(highest).max(smallest)
+    let affordable_cap = left_for_cap.map_or(preferred_cap, |left| left.max(min_cap));
+    preferred_cap.min(affordable_cap).min(max_cap).max(smallest)
 }
 
 /// Returns the payment with the highest fee cap that it can have. `None` if it is refused with any cap.

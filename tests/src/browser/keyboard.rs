@@ -49,14 +49,16 @@ impl Browser {
     /// the way doesn't show its focus.
     pub fn tab_to(&self, selector: &str) {
         for _ in 0..STOPS {
-            let at = self.look(&format!(
-                "const at = document.activeElement, style = getComputedStyle(at);
-                 return [at.matches({selector:?}), at === document.body
-                     || (style.outlineStyle !== 'none' && parseFloat(style.outlineWidth) >= 2),
-                     at.outerHTML.slice(0, 120)];"
-            ));
-            assert!(at[1] == true, "no focus is to be seen on {}", at[2]);
-            if at[0] == true {
+            // A page shows no focus until its window has it, which on a busy machine takes a moment.
+            let has_focus = self.await_that("the focused element shows its focus", || {
+                let focus = self.look(&format!(
+                    "const at = document.activeElement, style = getComputedStyle(at);
+                     return [at.matches({selector:?}), at === document.body
+                         || (style.outlineStyle !== 'none' && parseFloat(style.outlineWidth) >= 2)];"
+                ));
+                (focus[1] == true).then(|| focus[0] == true)
+            });
+            if has_focus {
                 return;
             }
             self.press(Key::Tab);

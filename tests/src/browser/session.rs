@@ -191,17 +191,17 @@ impl Browser {
         })
     }
 
-    /// Waits until the page's address has this path, with any query.
+    /// Waits until a page with this path and any query is loaded.
     pub fn await_path(&self, path: &str) {
+        let script = "return document.readyState === 'complete' && location.pathname";
         self.await_that(&format!("the page is {path}"), || {
-            let url = self.url();
-            let rest = url.splitn(4, '/').nth(3).unwrap_or_default();
-            let rest = rest.split('?').next().unwrap_or_default();
-            (format!("/{rest}") == path).then_some(())
+            // A script fails if the browser leaves the page meanwhile.
+            let loaded = self.try_post("/execute/sync", &json!({"script": script, "args": []}));
+            (loaded.ok()? == path).then_some(())
         });
     }
 
-    fn await_that<T>(&self, what: &str, ask: impl Fn() -> Option<T>) -> T {
+    pub(super) fn await_that<T>(&self, what: &str, ask: impl Fn() -> Option<T>) -> T {
         let started = Instant::now();
         while started.elapsed() < TIMEOUT {
             if let Some(result) = ask() {
@@ -209,7 +209,9 @@ impl Browser {
             }
             std::thread::sleep(Duration::from_millis(30));
         }
-        let page = self.look("return document.body ? document.body.innerText : ''");
+        let page = self.look(
+            "return [document.body?.innerText, document.activeElement?.outerHTML.slice(0, 120)]",
+        );
         let console = self.console.read(self);
         panic!("not within {TIMEOUT:?}: {what}, at {}\n{page}\n{console:#?}", self.url());
     }

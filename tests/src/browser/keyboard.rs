@@ -48,17 +48,20 @@ impl Browser {
     /// Presses Tab until `selector` has the focus. Panics if it never gets it, or if an element on
     /// the way doesn't show its focus.
     pub fn tab_to(&self, selector: &str) {
+        let script = format!(
+            "const element = document.activeElement, style = getComputedStyle(element);
+             const hasOutline = style.outlineStyle !== 'none' && parseFloat(style.outlineWidth) >= 2;
+             return {{isTarget: element.matches({selector:?}), inActiveWindow: document.hasFocus(),
+                 isShown: element === document.body || hasOutline, html: element.outerHTML.slice(0, 120)}};"
+        );
         for _ in 0..STOPS {
-            // A page shows no focus until its window has it, which on a busy machine takes a moment.
-            let has_focus = self.await_that("the focused element shows its focus", || {
-                let focus = self.look(&format!(
-                    "const at = document.activeElement, style = getComputedStyle(at);
-                     return [at.matches({selector:?}), at === document.body
-                         || (style.outlineStyle !== 'none' && parseFloat(style.outlineWidth) >= 2)];"
-                ));
-                (focus[1] == true).then(|| focus[0] == true)
+            // No element can show its focus before the window has it.
+            let focus = self.await_that("the window has the focus", || {
+                let focus = self.look(&script);
+                (focus["isShown"] == true || focus["inActiveWindow"] == true).then_some(focus)
             });
-            if has_focus {
+            assert!(focus["isShown"] == true, "no focus is to be seen on {}", focus["html"]);
+            if focus["isTarget"] == true {
                 return;
             }
             self.press(Key::Tab);

@@ -209,9 +209,7 @@ impl Browser {
             }
             std::thread::sleep(Duration::from_millis(30));
         }
-        let page = self.look(
-            "return [document.activeElement?.outerHTML.slice(0, 120), document.body?.innerText]",
-        );
+        let page = self.look("return document.body ? document.body.innerText : ''");
         let console = self.console.read(self);
         panic!("not within {TIMEOUT:?}: {what}, at {}\n{page}\n{console:#?}", self.url());
     }

@@ -191,6 +191,8 @@ impl BitcoinRegtest for Core {
         // SIGKILL leaves the old file behind, and the node would refuse a login with it.
         let _ = std::fs::remove_file(self.cookie_file());
         let mut command = Command::new(&self.program);
+        // Debian's script creates `~/.litecoin`, and fails if another node does so at the same moment.
+        command.env("HOME", self.folder.path());
         command
             .arg("-regtest")
             .arg(format!("-datadir={}", self.folder.path().display()))

@@ -17,7 +17,7 @@ use serde::{Deserialize, Deserializer, de::Error as _};
 use strongroom_domain::{Network, PersonId, SignerId};
 use strongroom_node_clients::{ChainNode, Credentials, Endpoint, connect};
 use strongroom_secrets::LogOutput;
-use strongroom_store::LogLocation;
+use strongroom_store::{LogLocation, Options};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,7 +25,10 @@ pub struct Config {
     /// The address to listen on. Default: 127.0.0.1:3008.
     #[serde(default = "default_listen")]
     pub listen: SocketAddr,
-    /// The data directory that `strongroom init` created.
+    /// An address for `/healthz`, `/readyz` and `/metrics` that also answers while the server waits for the log.
+    /// Only this address has `/metrics`. Default: none.
+    pub monitor: Option<SocketAddr>,
+    /// The data directory that `strongroom setup` created.
     pub data: PathBuf,
     /// File with the passphrase of the data directory. Its mode must be 0600.
     pub passphrase_file: PathBuf,
@@ -57,6 +60,8 @@ pub struct Config {
     pub prices: Option<PricesConfig>,
     /// If it is missing, the server checks no controls.
     pub controls: Option<ControlsConfig>,
+    /// If it is missing, the server sends no traces.
+    pub traces: Option<TracesConfig>,
     #[serde(default)]
     pub pace: Pace,
     #[serde(default)]
@@ -80,7 +85,7 @@ pub struct Logging {
 #[serde(deny_unknown_fields, default)]
 pub struct LogStore {
     /// A path, `sqlite:PATH`, `postgres://user@host:port/database` or `kurrentdb://host:port`. Default:
-    /// `log.db` in the data directory.
+    /// `log.db` in the data directory. A PostgreSQL cluster has several hosts, with commas between them.
     #[serde(deserialize_with = "location")]
     pub location: Option<LogLocation>,
     /// File with the database's password, if it has one. Its mode must be 0600.
@@ -103,8 +108,6 @@ pub struct SignerConfig {
     pub id: SignerId,
     /// Host and port.
     pub address: String,
-    /// The signer's certificate (PEM). The charter contains its hash.
-    pub certificate_file: PathBuf,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -205,6 +208,22 @@ pub struct PricesConfig {
 pub struct ControlsConfig {
     /// The folder with a file for each control, as `strongroom report lint` checks them.
     pub folder: PathBuf,
+}
+
+/// Where the server posts a trace of each finished transfer.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TracesConfig {
+    /// A receiver of OTLP/JSON, such as `http://127.0.0.1:4318/v1/traces`: https://…, or http:// on this machine.
+    #[serde(deserialize_with = "receiver_url")]
+    pub url: reqwest::Url,
+}
+
+fn receiver_url<'de, D: Deserializer<'de>>(deserializer: D) -> Result<reqwest::Url, D::Error> {
+    let reason =
+        "the url must begin with https://, or with http:// on this machine, and have no password";
+    strongroom_secrets::confidential_url(&String::deserialize(deserializer)?)
+        .ok_or_else(|| D::Error::custom(reason))
 }
 
 const fn an_hour() -> u64 {
@@ -368,6 +387,15 @@ impl Config {
         Ok(config.below(path.parent().unwrap_or(Path::new("."))))
     }
 
+    pub fn log_location(&self) -> LogLocation {
+        let in_data_directory = || LogLocation::Sqlite(self.data.join("log.db"));
+        self.log_store.location.clone().unwrap_or_else(in_data_directory)
+    }
+
+    pub fn log_options(&self) -> Options {
+        Options { password_file: self.log_store.password_file.clone(), ..Options::default() }
+    }
+
     /// Makes relative paths begin at `base`.
     fn below(mut self, base: &Path) -> Self {
         let resolve = |path: &mut PathBuf| *path = base.join(&*path);
@@ -382,9 +410,6 @@ impl Config {
         }
         if let Some(controls) = &mut self.controls {
             resolve(&mut controls.folder);
-        }
-        for signer in &mut self.signers {
-            resolve(&mut signer.certificate_file);
         }
         for webhook in &mut self.webhooks {
             webhook.below(base);

@@ -2,7 +2,7 @@
 //! server revokes or uses up no other accepts. Each value is JSON, encrypted with the servers' passphrase, and can't be
 //! moved to another key.
 
-use std::{path::Path, sync::Arc};
+use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Serialize, de::DeserializeOwned};
@@ -104,6 +104,43 @@ impl ServerState {
         drop(old);
         let renamed = std::fs::rename(file, file.with_extension(MOVED_EXTENSION));
         Ok(renamed.map_err(|error| OpenError::Unavailable(error.to_string()))?)
+    }
+
+    /// Makes this state equal to `source`, all at once. The values stay encrypted.
+    pub async fn mirror(&self, source: &Self) -> Result<(), StateError> {
+        loop {
+            let old = self.values.list("").await?.into_iter();
+            let mut old: BTreeMap<_, _> = old.map(|stored| (stored.key.clone(), stored)).collect();
+            let mut changes = Vec::new();
+            for stored in source.values.list("").await? {
+                match old.remove(&stored.key) {
+                    None => changes.push(Change::create(stored.key, stored.value)),
+                    Some(before) if before.value == stored.value => {}
+                    Some(before) => changes.push(Change::replace(&before, stored.value)),
+                }
+            }
+            changes.extend(old.values().map(Change::delete));
+            if self.write(changes).await? {
+                return Ok(());
+            }
+        }
+    }
+
+    /// Adds the values of `backup` that this state lacks, all at once. Returns `false` and changes nothing if a server has
+    /// used this state, because it may have revoked some of them.
+    pub async fn fill_if_new(&self, backup: &Self) -> Result<bool, StateError> {
+        while self.is_new().await? {
+            let mut changes = Vec::new();
+            for stored in backup.values.list("").await? {
+                if self.values.get(&stored.key).await?.is_none() {
+                    changes.push(Change::create(stored.key, stored.value));
+                }
+            }
+            if self.write(changes).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     pub async fn get<T: DeserializeOwned>(

@@ -52,17 +52,42 @@ impl LogClock {
     /// known of it.
     pub(crate) fn difference(&self, signer: SignerId) -> Option<String> {
         let (time, received_at) = self.signers().get(&signer).copied()?;
+        let offset = describe_offset(current_time(time, received_at), (self.0.own)())?;
+        Some(format!("its clock is {offset} this server's"))
+    }
+
+    /// How far this server's clock is from a signer's, in words, if most signers agree with that signer. Then it is
+    /// probably the server's clock that is wrong.
+    pub(crate) fn own_difference(&self, signer: SignerId) -> Option<String> {
+        let signers = self.signers().clone();
+        let (time, received_at) = signers.get(&signer).copied()?;
         let theirs = current_time(time, received_at);
         let ours = (self.0.own)();
-        let apart = theirs.micros().abs_diff(ours.micros()) / 1_000_000;
-        let is_behind = theirs < ours;
-        let side = if is_behind { "behind" } else { "ahead of" };
-        (apart > TOLERANCE_S).then(|| format!("its clock is {apart} s {side} this server's"))
+        let times = signers.values().map(|(time, received_at)| current_time(*time, *received_at));
+        let agreeing = times.filter(|time| agree(*time, theirs) && !agree(*time, ours)).count();
+        // A single signer against the server shows nothing about who is right.
+        let is_majority = agreeing > 1 && agreeing > signers.len() / 2;
+        let offset = describe_offset(ours, theirs).filter(|_| is_majority)?;
+        Some(format!("this server's clock is {offset} those of most signers"))
     }
 
     fn signers(&self) -> MutexGuard<'_, BTreeMap<SignerId, (Timestamp, Instant)>> {
         self.0.signers.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+fn seconds_apart(time: Timestamp, other: Timestamp) -> u64 {
+    time.micros().abs_diff(other.micros()) / 1_000_000
+}
+
+fn agree(time: Timestamp, other: Timestamp) -> bool {
+    seconds_apart(time, other) <= TOLERANCE_S
+}
+
+/// Returns words such as `95 s behind`. `None` if the times agree.
+fn describe_offset(time: Timestamp, reference: Timestamp) -> Option<String> {
+    let side = if time < reference { "behind" } else { "ahead of" };
+    (!agree(time, reference)).then(|| format!("{} s {side}", seconds_apart(time, reference)))
 }
 
 /// The current time of a clock that showed `time` at `received_at`.
@@ -106,5 +131,20 @@ mod tests {
         SERVER_SECONDS.store(0, Ordering::Relaxed);
         assert_eq!(clock.now(), START);
         assert_eq!(clock.difference(B).unwrap(), "its clock is 3601 s ahead of this server's");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_server_is_blamed_only_if_most_signers_agree() {
+        let clock = LogClock::new(|| START);
+        let third = SignerId(Uuid::from_u128(3));
+        clock.hear(A, START.plus_seconds(95));
+        assert_eq!(clock.own_difference(A), None);
+        clock.hear(B, START.plus_seconds(500));
+        clock.hear(third, START);
+        assert_eq!(clock.own_difference(A), None);
+        clock.hear(B, START.plus_seconds(96));
+        let reason = "this server's clock is 95 s behind those of most signers";
+        assert_eq!(clock.own_difference(A).unwrap(), reason);
+        assert_eq!(clock.own_difference(third), None);
     }
 }

@@ -11,7 +11,9 @@ use strongroom_store::{Position, ReadError, Subscription};
 use tokio::time::{sleep, timeout};
 
 /// How often to look whether a log that has no new entries has stopped.
-const LOOK_INTERVAL: Duration = Duration::from_mins(1);
+const LOOK_INTERVAL: Duration = Duration::from_secs(1);
+/// A read that takes longer is cancelled and repeated, which loses nothing.
+const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long to wait before a log that is unavailable is read again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
 
@@ -36,13 +38,9 @@ impl Log for Bus {
 async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
     let mut bus_stopped = bus.stopped();
     loop {
-        // Asked in each round, because reads of a log whose database is gone only fail as unavailable, for ever.
-        if let Some(reason) = bus.log().stop_reason() {
-            return reason;
-        }
         let batch = tokio::select! {
-            // A read that hangs is cancelled, which loses nothing.
-            batch = timeout(LOOK_INTERVAL, entries.next_batch()) => match batch {
+            reason = log_stopped(&bus) => return reason,
+            batch = timeout(READ_TIMEOUT, entries.next_batch()) => match batch {
                 Ok(batch) => batch,
                 Err(_elapsed) => continue,
             },
@@ -64,6 +62,17 @@ async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
                 Err(error) => return error.to_string(),
             }
         }
+    }
+}
+
+/// Waits until the log has stopped, and returns why. Reads don't show this: if the database is gone, they hang or
+/// fail as unavailable, for ever.
+async fn log_stopped(bus: &Bus) -> String {
+    loop {
+        if let Some(reason) = bus.log().stop_reason() {
+            return reason;
+        }
+        sleep(LOOK_INTERVAL).await;
     }
 }
 

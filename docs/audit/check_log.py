@@ -17,6 +17,7 @@ if os.path.isdir(args[0]):
     folder = json.load(open(os.path.join(args[0], "manifest.json")))
     files = [{**s, "file": os.path.join(args[0], os.path.basename(s["file"]))} for s in folder["segments"]]
 head, peaks, k, origin = "0" * 64, [], 0, "no log"
+number = keys_since = 0  # in the log's name: now, and after the last change of its keys
 
 def root(hashes):  # RFC 6962: the peaks of the tree, folded from the right
     tree = sha(b"") if not hashes else hashes[-1]
@@ -65,7 +66,11 @@ for part in files:
                 if kind == "charter.founded":
                     origin = f"strongroom/{fields['charter']['log']}"
                 elif kind == "charter.log-resumed":
-                    origin = f"strongroom/{fields['resumption']['log']}/{fields['resumption']['number']}"
+                    number = fields["resumption"]["number"]
+                elif kind == "charter.people-changed" and "change-log-keys" in fields["change"]:
+                    number = keys_since = number + 1
+                if number:
+                    origin = "/".join(origin.split("/")[:2] + [str(number)])
             add(peaks, k - 1, entry)
             head = sha(b"\0" + entry).hex()
             if seen and seen[0].split("/")[:2] != origin.split("/")[:2]:
@@ -73,6 +78,8 @@ for part in files:
             if seen and k == int(seen[1]) and root(peaks) != base64.b64decode(seen[2]):
                 sys.exit(f"the tree of {k} entries is not the checkpoint's: another history" if seen[0] == origin
                          else f"the checkpoint is of {seen[0]}, this is {origin}: what it saw was given up, or here")
+            if seen and k == int(seen[1]) and int((seen[0].split("/") + ["0"])[2]) < keys_since:
+                sys.exit(f"the checkpoint is of {seen[0]}, whose keys were replaced in an entry that it covers")
     if part["sha256"] not in (None, whole.hexdigest()):
         sys.exit(f"{part['file']} is not the file that the manifest names")
 k or sys.exit("the file is empty: a log has at least its charter")

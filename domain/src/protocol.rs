@@ -3,8 +3,10 @@
 //! the log.
 
 use crate::{
-    Bytes, Digest, Head, KeyId, Refusal, SignerId, Timestamp, TransferId,
+    Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
+    charter::CharterInForce,
     key::{Confirmed, EpochConfirmed},
+    statement,
 };
 use serde::{Deserialize, Serialize};
 
@@ -18,7 +20,12 @@ pub enum Order {
     Extend {
         /// In order, without gaps.
         entries: Vec<LogEntry>,
+        /// The server's signature for the last of them. Media for offline signers have none.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        signed_head: Option<SignedHead>,
     },
+    /// Asks for the entries after this position, for a log that has lost them. Answered by [`Reply::Entries`].
+    Read { after: u64 },
     /// Asks the signer to generate an approved key in its HSM or in Vault. Answered by
     /// [`Reply::Confirmed`].
     BeginCeremony { key: KeyId },
@@ -108,6 +115,31 @@ pub struct LogEntry {
     pub payload: String,
 }
 
+/// The server's signature for an entry of its log. A signer keeps the newest one. With it the signer proves to a server
+/// that the log had this entry, so it can't make one up.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignedHead {
+    /// The number at the end of the log's name, which grows whenever the log gets a new name.
+    pub name_number: u32,
+    pub head: Head,
+    /// Ed25519 of the log's key over [`statement::head`].
+    pub signature: Bytes,
+}
+
+impl SignedHead {
+    /// Whether the charter's log key signed this under the log's present name or a later one. An earlier name doesn't
+    /// count, because its entries may have been given up, or its key stolen.
+    pub fn counts_for(&self, charter: &CharterInForce) -> bool {
+        self.name_number >= charter.resumptions && self.is_signed_by(charter.log, &charter.log_key)
+    }
+
+    pub fn is_signed_by(&self, log: LogId, log_key: &Bytes) -> bool {
+        let text = statement::head(log, self.name_number, self.head);
+        statement::verify(log_key, &text, &self.signature)
+    }
+}
+
 /// A letter: an encrypted message from one signer to another, which the server carries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -127,8 +159,20 @@ pub enum Reply {
         genesis: Option<Digest>,
         /// The last entry that the signer has verified.
         head: Head,
+        /// The newest signature of the server for one of these entries.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        signed_head: Option<SignedHead>,
         /// By the signer's clock.
         now: Timestamp,
+        /// The version of the signer's program. It is only shown to people.
+        version: String,
+        /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
+        free_bytes: Option<u64>,
+    },
+    /// Answers [`Order::Read`].
+    Entries {
+        /// In order, as many as fit into one message. Empty at the end of the signer's copy.
+        entries: Vec<LogEntry>,
     },
     /// The signer has generated its part of the key.
     Confirmed {

@@ -138,7 +138,7 @@ impl ChainVerifier {
         }
         let root = self.tree.root();
         if root == tree.root {
-            return Ok(());
+            return self.require_keys_in_force(origin);
         }
         self.require_same_history(origin)?;
         let message = format!(
@@ -147,6 +147,18 @@ impl ChainVerifier {
             tree.root
         );
         Err(Finding::at(Fault::Forked, position, message))
+    }
+
+    /// Refuses a checkpoint of all entries so far if its keys were replaced in one of them, because a thief may have these.
+    fn require_keys_in_force(&self, origin: Origin) -> Result<(), Finding> {
+        if !self.name.has_replaced_keys_of(origin) {
+            return Ok(());
+        }
+        let message = format!(
+            "the checkpoint belongs to {origin}, whose keys were replaced in an entry that it covers: \
+             use the log's new policy, and a checkpoint by its new keys"
+        );
+        Err(Finding::of(Fault::BadCheckpoint, message))
     }
 
     /// Refuses a checkpoint from before or after another resumption of the log. It has another root because a quorum gave

@@ -1,17 +1,21 @@
 //! The log's name in checkpoints (its *origin*), from its charter and resumptions. Each resumption gives
-//! the log a new name, because a witness never cosigns two histories under the same one.
+//! the log a new name, because a witness never cosigns two histories under the same one. New keys give
+//! it one too, so that each name has only one pair of keys.
 
 use crate::stored_event::StoredEvent;
 use serde::Deserialize;
 use std::fmt;
-use strongroom_domain::{LogId, charter::LogResumed};
+use strongroom_domain::{
+    LogId,
+    charter::{LogResumed, PeopleChange, PeopleChanged},
+};
 use strongroom_ledger::{Payload, TreeHead, export::Pair};
 
-/// `strongroom/<log>`, and after resumption *n* `strongroom/<log>/<n>`.
+/// `strongroom/<log>`, and after a resumption or new keys `strongroom/<log>/<n>`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Origin {
     pub log: LogId,
-    /// The number of the last resumption. 0 if there was none.
+    /// The number that the last resumption or change of keys gave it. 0 if there was none.
     pub resumption: u32,
 }
 
@@ -53,6 +57,7 @@ pub struct Witnessed {
 pub(crate) enum NameChange {
     Founded(LogId),
     Resumed(Box<LogResumed>),
+    NewKeys,
 }
 
 /// The part of a charter that contains the log's id. It can be read even if the rest can't.
@@ -66,7 +71,7 @@ struct CharterFields {
     log: LogId,
 }
 
-/// Returns what an entry says about the log's name: only a charter and a resumption say something.
+/// Returns what an entry says about the log's name: only a charter, a resumption and new keys say something.
 pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
     let is_charter_event = |element: &&&[u8]| element.starts_with(b"[\"charter\",");
     let event = StoredEvent::read(payload.elements().iter().find(is_charter_event)?)?;
@@ -78,6 +83,11 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
         "charter.log-resumed" => serde_json::from_str(event.fields)
             .ok()
             .map(|resumed| NameChange::Resumed(Box::new(resumed))),
+        "charter.people-changed" => {
+            let changed: PeopleChanged = serde_json::from_str(event.fields).ok()?;
+            matches!(changed.change, PeopleChange::ChangeLogKeys { .. })
+                .then_some(NameChange::NewKeys)
+        }
         _ => None,
     }
 }
@@ -86,6 +96,10 @@ pub(crate) fn name_change(payload: &Payload<'_>) -> Option<NameChange> {
 #[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub(crate) struct LogName {
     log: Option<LogId>,
+    /// See [`Origin::resumption`].
+    number: u32,
+    /// The number that the last change of keys gave the log. 0 if there was none.
+    keys_since: u32,
     resumed: Vec<(u64, LogResumed)>,
 }
 
@@ -96,7 +110,14 @@ impl LogName {
             NameChange::Founded(log) if position == 1 => self.log = Some(*log),
             // Only entry 1 can name the log.
             NameChange::Founded(_) => {}
-            NameChange::Resumed(resumed) => self.resumed.push((position, (**resumed).clone())),
+            NameChange::Resumed(resumed) => {
+                self.number = resumed.resumption.number;
+                self.resumed.push((position, (**resumed).clone()));
+            }
+            NameChange::NewKeys => {
+                self.number = self.number.saturating_add(1);
+                self.keys_since = self.number;
+            }
         }
     }
 
@@ -110,9 +131,12 @@ impl LogName {
 
     /// `None` if entry 1 is not a charter.
     pub(crate) fn origin(&self) -> Option<Origin> {
-        let last = self.resumed.last();
-        let resumption = last.map_or(0, |(_, event)| event.resumption.number);
-        Some(Origin { log: self.log?, resumption })
+        Some(Origin { log: self.log?, resumption: self.number })
+    }
+
+    /// Whether a quorum has replaced the keys that signed checkpoints under this name.
+    pub(crate) const fn has_replaced_keys_of(&self, origin: Origin) -> bool {
+        origin.resumption < self.keys_since
     }
 
     /// All resumptions with their positions, in order.

@@ -17,8 +17,6 @@ pub struct Config {
     pub data: PathBuf,
     /// The key that encrypts the signer's files.
     pub sealing: Sealing,
-    /// The server's client certificate (PEM). Other clients are refused.
-    pub server_certificate: PathBuf,
     pub token: Option<TokenConfig>,
     /// The only address that a signer connects to.
     pub vault: Option<VaultConfig>,
@@ -33,7 +31,6 @@ struct ConfigFile {
     /// Short for `[sealing] passphrase_file`.
     passphrase_file: Option<PathBuf>,
     sealing: Option<Sealing>,
-    server_certificate: PathBuf,
     token: Option<TokenConfig>,
     vault: Option<VaultConfig>,
 }
@@ -42,8 +39,7 @@ impl TryFrom<ConfigFile> for Config {
     type Error = &'static str;
 
     fn try_from(file: ConfigFile) -> Result<Self, Self::Error> {
-        let ConfigFile { listen, data, passphrase_file, sealing, server_certificate, token, vault } =
-            file;
+        let ConfigFile { listen, data, passphrase_file, sealing, token, vault } = file;
         let sealing = match (passphrase_file, sealing) {
             (Some(path), None) => Sealing::Passphrase(path),
             (None, Some(sealing)) => sealing,
@@ -59,7 +55,7 @@ impl TryFrom<ConfigFile> for Config {
             Sealing::Token(_) if token.is_none() => Err("[sealing] names a token_key: add [token]"),
             Sealing::Vault(_) if vault.is_none() => Err("[sealing] names a vault_key: add [vault]"),
             Sealing::Passphrase(_) | Sealing::Token(_) | Sealing::Vault(_) => {
-                Ok(Self { listen, data, sealing, server_certificate, token, vault })
+                Ok(Self { listen, data, sealing, token, vault })
             }
         }
     }

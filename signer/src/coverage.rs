@@ -36,7 +36,7 @@ impl Coverage {
         }
     }
 
-    /// Forgets all cosignatures, because the charter names other witnesses now.
+    /// Forgets all cosignatures, because the charter names other witnesses or log keys now.
     pub fn forget(&mut self) {
         self.newest.clear();
     }

@@ -13,7 +13,7 @@ use strongroom_domain::{
     TransferId, Unreadable,
     audit::{Audited, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
-    protocol::LogEntry,
+    protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
 use strongroom_ledger::{Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint};
@@ -227,6 +227,26 @@ impl Follower {
         self.replayed.audited.head()
     }
 
+    /// Whether the log's key signed the last verified entry, under the name that the log has there.
+    pub fn ends_with(&self, signed: &SignedHead) -> bool {
+        let Ok(audited) = self.audited() else { return false };
+        signed.head == self.head()
+            && audited.state().charter.in_force().is_ok_and(|charter| {
+                signed.name_number == charter.resumptions && signed.counts_for(charter)
+            })
+    }
+
+    /// Returns the verified entries after a position, as many as fit into one message.
+    pub fn entries_after(&mut self, after: u64) -> Result<Vec<LogEntry>, FollowError> {
+        self.commit()?;
+        // Verified entries and their payloads are JSON, so no byte is replaced.
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        let page = self.copy.page_after(after)?.into_iter();
+        Ok(page
+            .map(|pair| LogEntry { entry: text(&pair.entry), payload: text(&pair.payload) })
+            .collect())
+    }
+
     /// Verifies and applies further entries, up to the first invalid one. Returns the transfers
     /// that ended. The entries are on disk after [`Self::commit`], or when they exceed
     /// [`MAX_UNWRITTEN_BYTES`].
@@ -383,6 +403,11 @@ impl Follower {
         }
     }
 
+    /// Fails if a write to the copy has failed.
+    pub const fn check_writable(&self) -> Result<(), LogCopyError> {
+        self.copy.running()
+    }
+
     /// Stops following the log, because the state in memory may be inconsistent.
     pub fn stop(&mut self, reason: &str) {
         if self.halted.is_none() {
@@ -450,13 +475,17 @@ fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
     }
 }
 
-/// Returns whether other witnesses count after this event.
+/// Returns whether earlier checkpoints no longer count after this event, because witnesses or the
+/// log's keys change.
 fn changes_witnesses(event: &Event) -> bool {
     let Event::Charter(event) = event else { return false };
     match event {
         CharterEvent::SignersChanged(_) => true,
         CharterEvent::PeopleChanged(changed) => {
-            matches!(changed.change, PeopleChange::ChangeWitnesses(_))
+            matches!(
+                changed.change,
+                PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }
+            )
         }
         CharterEvent::Founded(_)
         | CharterEvent::PolicyChanged(_)

@@ -5,36 +5,29 @@ mod console;
 
 use std::{
     alloc::System,
-    io::{IsTerminal, Write, stdout},
+    io::{IsTerminal, Write, stderr, stdout},
     path::{Path, PathBuf},
     process::ExitCode,
-    sync::Arc,
     thread,
 };
 
 use clap::{Args, Parser, Subcommand};
-use rustls::pki_types::{CertificateDer, pem::PemObject};
 use signal_hook::consts::{SIGINT, SIGTERM};
 use strongroom_domain::{Digest, PersonId, charter::LogResumed};
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::{
-    Existing, KeySource, LogOutput, Memory, harden, hardening, outlive_terminal,
-    read_new_passphrase, write_durably,
-};
+use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
-    config::Config,
     consumption::Consumptions,
-    identity::Identity,
-    journal::Journal,
-    log_copy::LogCopy,
     order::{Signer, SignerParts},
     resumption,
-    transport::{Limits, Server},
+    transport::{Limits, PinnedServers, Server},
     unlocking::unlock,
     visit::seed::Source,
 };
 use strongroom_signer_connection::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
+
+use crate::console::files::{SignerConfigFile, SignerFolder};
 
 /// A signer of Strongroom: follows the log, and signs what was approved there
 #[derive(Parser)]
@@ -46,17 +39,20 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create this signer's identity, and print its public enrolment for the charter
+    /// Create this signer's identity and its card for the charter, and a configuration if there is
+    /// none
+    Setup(console::setup::SetupArguments),
+    /// Create a signer without a network, and show its public enrolment for the charter
     Init(Init),
-    /// Pin the log that this signer follows, by the leaf hash of the log's first entry
-    Pin(Pin),
+    /// Pin the log that this signer follows, and its server's certificate
+    Pin(console::setup::PinArguments),
     /// Start the signer
-    Serve(Serve),
+    Serve(SignerConfigFile),
     /// Continue from an earlier entry of the log, after a quorum has signed a certificate for it.
     /// Stop the signer first
     Resume(Resume),
     /// Show how far the log was verified and cosigned. Stop the signer first
-    Status(Status),
+    Status(SignerFolder),
     /// Show a wallet's address, derived from this signer's own key. Warns if the log has another
     /// one. Works while the signer runs
     Address(console::address::Arguments),
@@ -83,19 +79,11 @@ enum Command {
 
 #[derive(Args)]
 struct Resume {
-    /// The signer's folder
-    #[arg(long)]
-    data: PathBuf,
+    #[command(flatten)]
+    folder: SignerFolder,
     /// The certificate (JSON). Compare it with the people who signed it, not through the server
     #[arg(long)]
     certificate: PathBuf,
-}
-
-#[derive(Args)]
-struct Status {
-    /// The signer's folder
-    #[arg(long)]
-    data: PathBuf,
 }
 
 #[derive(Args)]
@@ -106,44 +94,16 @@ struct Init {
     /// A name for people
     #[arg(long)]
     name: String,
-    /// File with the passphrase that encrypts the signer's secrets, mode 0600
-    #[arg(long, required_unless_present_any = ["config", "custodians"], conflicts_with = "config")]
-    passphrase_file: Option<PathBuf>,
-    /// `signer.toml`, whose `[sealing]` names the key that encrypts them
-    #[arg(long)]
-    config: Option<PathBuf>,
-    /// For a signer without a network: the id of a person who can unlock it together with another
-    /// one. Repeat it for each of them
-    #[arg(
-        long = "custodian",
-        value_name = "PERSON",
-        conflicts_with_all = ["config", "passphrase_file"]
-    )]
+    /// The id of a person who can unlock the signer together with another one. Repeat it for each
+    /// of them
+    #[arg(long = "custodian", value_name = "PERSON", required = true)]
     custodians: Vec<PersonId>,
-    /// Make the keys of a signer without a network from 99 rolls of a die, too
-    #[arg(long, requires = "custodians", conflicts_with = "restore")]
+    /// Make the keys from 99 rolls of a die, too
+    #[arg(long, conflicts_with = "restore")]
     dice: bool,
-    /// Make a signer without a network again from its seed words, which you type
-    #[arg(long, requires = "custodians")]
+    /// Make the signer again from its seed words, which you type
+    #[arg(long)]
     restore: bool,
-}
-
-#[derive(Args)]
-struct Pin {
-    /// The signer's folder
-    #[arg(long)]
-    data: PathBuf,
-    /// 64 lower-case hexadecimal digits, printed by `strongroom charter found`. Compare them with
-    /// the founders, not through the server
-    #[arg(long)]
-    genesis: Digest,
-}
-
-#[derive(Args)]
-struct Serve {
-    /// `signer.toml`
-    #[arg(long)]
-    config: PathBuf,
 }
 
 type Failure = Box<dyn std::error::Error>;
@@ -159,11 +119,12 @@ fn main() -> ExitCode {
     harden(Memory::All);
     tracing_subscriber::fmt().with_writer(|| LogOutput).with_ansi(false).init();
     let result = match Arguments::parse().command {
+        Command::Setup(arguments) => console::setup::setup(&arguments),
         Command::Init(arguments) => init(&arguments),
-        Command::Pin(arguments) => pin(&arguments),
-        Command::Serve(arguments) => serve(&arguments.config),
+        Command::Pin(arguments) => console::setup::pin(&arguments),
+        Command::Serve(file) => serve(&file),
         Command::Resume(arguments) => resume(&arguments),
-        Command::Status(arguments) => status(&arguments.data),
+        Command::Status(folder) => status(&folder),
         Command::Address(arguments) => console::address::address(arguments, pinned_genesis),
         Command::Backup(arguments) => console::backup::backup(&arguments, pinned_genesis),
         Command::Drill(arguments) => console::restore::drill(&arguments, pinned_genesis),
@@ -184,44 +145,20 @@ fn main() -> ExitCode {
 }
 
 fn init(arguments: &Init) -> Result<(), Failure> {
-    let enrolment = if arguments.custodians.is_empty() {
-        Identity::create_under(&arguments.data, &arguments.name, &key_source(arguments)?)?
-    } else {
-        let source = match (arguments.restore, arguments.dice) {
-            (true, _) => Source::Steel,
-            (false, true) => Source::Dice,
-            (false, false) => Source::Machine,
-        };
-        console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?
+    let source = match (arguments.restore, arguments.dice) {
+        (true, _) => Source::Steel,
+        (false, true) => Source::Dice,
+        (false, false) => Source::Machine,
     };
-    // A signer without these two files doesn't start. After a crash here, remove the folder and begin again.
-    Journal::create(&arguments.data.join("journal"))?;
-    LogCopy::create(&arguments.data.join("log.jsonl"))?;
+    let enrolment =
+        console::visit::init(&arguments.data, &arguments.name, &arguments.custodians, source)?;
+    console::setup::create_records(&arguments.data)?;
     writeln!(stdout(), "{}", serde_json::to_string_pretty(&enrolment)?)?;
-    if enrolment.link.is_none() && stdout().is_terminal() {
+    writeln!(stderr(), "digits: {}", enrolment.card_digits()?)?;
+    if stdout().is_terminal() {
         // Everything leaves an offline signer's machine as a QR code, never on a storage medium.
         writeln!(stdout(), "{}", draw(&serde_json::to_string(&enrolment)?, LARGEST)?)?;
     }
-    Ok(())
-}
-
-fn key_source(arguments: &Init) -> Result<KeySource, Failure> {
-    match (&arguments.passphrase_file, &arguments.config) {
-        (_, Some(path)) => {
-            let config = Config::read(path)?;
-            config.sealing.check_new()?;
-            Ok(config.key_stores()?.source(&config.sealing)?)
-        }
-        (Some(path), None) => Ok(KeySource::Passphrase(Arc::new(read_new_passphrase(path)?))),
-        (None, None) => Err("add --passphrase-file or --config".into()),
-    }
-}
-
-/// A log can only be pinned once.
-fn pin(arguments: &Pin) -> Result<(), Failure> {
-    let line = format!("{}\n", arguments.genesis);
-    write_durably(&arguments.data.join(GENESIS_FILE), line.as_bytes(), Existing::Keep)?;
-    writeln!(stdout(), "pinned {}", arguments.genesis)?;
     Ok(())
 }
 
@@ -239,8 +176,9 @@ fn resume(arguments: &Resume) -> Result<(), Failure> {
     let certificate: LogResumed = serde_json::from_slice(&bytes).map_err(|error| {
         format!("{}: not a certificate of a resumption: {error}", path.display())
     })?;
-    let genesis = pinned_genesis(&arguments.data)?;
-    let cut = resumption::resume(&arguments.data, genesis, &certificate)?;
+    let data = arguments.folder.enter_as_owner()?;
+    let genesis = pinned_genesis(&data)?;
+    let cut = resumption::resume(&data, genesis, &certificate)?;
     let from = certificate.resumption.from.position;
     writeln!(
         stdout(),
@@ -249,7 +187,8 @@ fn resume(arguments: &Resume) -> Result<(), Failure> {
     Ok(())
 }
 
-fn status(data: &Path) -> Result<(), Failure> {
+fn status(folder: &SignerFolder) -> Result<(), Failure> {
+    let data = folder.enter_as_owner()?;
     let consumptions = Consumptions::open(&data.join("journal"))?;
     let acknowledged = consumptions.acknowledged();
     let mut out = stdout();
@@ -262,19 +201,22 @@ fn status(data: &Path) -> Result<(), Failure> {
     Ok(())
 }
 
-fn serve(path: &Path) -> Result<(), Failure> {
+fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     outlive_terminal()?;
     match hardening() {
         Some(protections) if protections.is_complete() => tracing::info!("{protections}"),
         Some(protections) => tracing::warn!("{protections}"),
         None => {}
     }
-    let config = Config::read(path)?;
+    let config = file.read_as_owner()?;
     let genesis = pinned_genesis(&config.data)?;
+    let servers = PinnedServers::new(&config.data);
+    // Without this file, the signer would run but refuse every connection.
+    servers.read()?;
     let stores = config.key_stores()?;
     let (identity, sealer) = unlock(&config, &stores)?;
-    let server_certificate = CertificateDer::from_pem_file(&config.server_certificate)?;
-    let tls = identity.tls_config(server_certificate)?;
+    let pinned = servers.clone();
+    let tls = identity.tls_config(move |certificate| pinned.contains(certificate))?;
     let KeyStores { token, vault } = stores;
     let directory = config.data;
     let clock = console::now;
@@ -283,7 +225,7 @@ fn serve(path: &Path) -> Result<(), Failure> {
     // Signals are caught before the signer listens, because whoever sees it listen can send one at
     // once. From now on, a signal lets it finish its current requests.
     let mut signals = signal_hook::iterator::Signals::new([SIGTERM, SIGINT])?;
-    let listener = Server::bind(config.listen, tls, Limits::default())?;
+    let listener = Server::bind(config.listen, tls, servers, Limits::default())?;
     tracing::info!(address = %listener.address()?, "listening");
     let stopper = listener.stopper();
     thread::spawn(move || {
@@ -291,7 +233,15 @@ fn serve(path: &Path) -> Result<(), Failure> {
             stopper.stop();
         }
     });
-    listener.run(&|body| signer.answer(body));
+    listener.run(&|body| {
+        let answer = signer.answer(body);
+        // After a failed write the process ends, and its supervisor starts it again until there is space.
+        if signer.check_writable().is_err() {
+            listener.stopper().stop();
+        }
+        answer
+    });
+    signer.check_writable()?;
     signer.close()?;
     Ok(())
 }

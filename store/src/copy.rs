@@ -4,13 +4,14 @@
 //! there.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::io::BufRead;
 
-use strongroom_ledger::export::Pair;
+use strongroom_ledger::export::{ExportError, Pair, Reader};
 use strongroom_ledger::{Chain, Head, Position, TreeHead, leaf_hash};
 
 use crate::append::{Append, AppendError, Appended, Idempotency};
 use crate::log::{AppendLog, BoxFuture};
-use crate::log::{RawLog, RawOutcome, RawRow};
+use crate::log::{RawLog, RawOutcome};
 use crate::proof;
 use crate::read::{PAGE_LIMIT, ReadError};
 
@@ -82,6 +83,85 @@ pub async fn copy(
     mut progress: impl FnMut(Position),
 ) -> Result<Copied, CopyError> {
     let start = to.head();
+    let (end, mut outcomes) = append_missing(from, to, &mut progress).await?;
+    let (head, tree) = verify(to).await?;
+    outcomes += verify_answers(from, to, Position::START, head.position).await?;
+    // The source may have grown meanwhile, or have rows that its head doesn't include.
+    let later = from.raw_after(row_position(end.position), 1).await.map_err(CopyError::Source)?;
+    let source = from.head().await.map_err(CopyError::Source)?;
+    if source == end && !later.is_empty() {
+        let reason = "there are entries after the log's head";
+        return Err(CopyError::Source(ReadError::corrupt(end.position, reason)));
+    }
+    if source != head {
+        let source_end = source.position;
+        let target_end = head.position;
+        return Err(if source_end == target_end {
+            CopyError::Diverged { position: target_end }
+        } else {
+            CopyError::Grows { source_end, target_end }
+        });
+    }
+    let entries = head.position.get().saturating_sub(start.position.get());
+    Ok(Copied { entries, outcomes, head, tree })
+}
+
+/// Like [`copy`], but a server can write to the source meanwhile, and only the added entries are read back. Returns the
+/// target's new head. Only an empty target gets the answers to refused requests, because the new ones can't be found
+/// without reading all. Such a request had no effect, so it can be decided again.
+pub async fn catch_up(
+    from: &mut dyn RawLog,
+    to: &dyn AppendLog,
+    mut progress: impl FnMut(Position),
+) -> Result<Head, CopyError> {
+    let start = to.head();
+    let (end, _) = append_missing(from, to, &mut progress).await?;
+    let mut chain = Chain::resume(start);
+    while let Some(next) = chain.head().position.next() {
+        let page = to.read_from(next, PAGE_LIMIT).await.map_err(CopyError::Target)?;
+        if page.is_empty() {
+            break;
+        }
+        for record in &page {
+            let extended = chain.extend(&record.bytes, &record.payload);
+            extended.map_err(|error| CopyError::Target(error.into()))?;
+        }
+    }
+    if chain.head() != end {
+        let reason = format!("its entries don't lead to its head at {}", end.position);
+        return Err(CopyError::Source(ReadError::corrupt(chain.head().position, reason)));
+    }
+    verify_answers(from, to, start.position, end.position).await?;
+    Ok(end)
+}
+
+/// Appends entries that continue the target, and have no stored answers.
+pub async fn append_export(
+    export: Reader<impl BufRead>,
+    to: &dyn AppendLog,
+    mut progress: impl FnMut(Position),
+) -> Result<(), CopyError> {
+    let mut writer = TargetWriter { to, pending: VecDeque::new() };
+    let mut batch = Batch::default();
+    for pair in export {
+        let unreadable = |error: ExportError| ReadError::Unavailable { reason: error.to_string() };
+        batch.push(pair.map_err(unreadable).map_err(CopyError::Source)?);
+        if batch.is_full() {
+            writer.append(batch.take(), &mut progress).await?;
+        }
+    }
+    writer.append(batch.take(), &mut progress).await?;
+    writer.wait_until_at_most(0, &mut progress).await
+}
+
+/// Appends the entries that the target lacks, each with its answer. Returns the head that the source had at the
+/// beginning, and the number of answers. After a crash the target is a shorter copy.
+async fn append_missing(
+    from: &mut dyn RawLog,
+    to: &dyn AppendLog,
+    progress: &mut impl FnMut(Position),
+) -> Result<(Head, u64), CopyError> {
+    let start = to.head();
     // The head is read before the answers, so that the answers of all entries up to here are among
     // them. A later entry would be copied without its answer, and nobody would notice.
     let end = from.head().await.map_err(CopyError::Source)?;
@@ -101,39 +181,20 @@ pub async fn copy(
             after = row.stored_position;
             let answer = answers.remove(&after);
             if answer.is_some() || batch.is_full() {
-                writer.append(batch.take(), &mut progress).await?;
+                writer.append(batch.take(), progress).await?;
             }
-            batch.push(row);
+            batch.push(Pair { entry: row.entry, payload: row.payload });
             // An append with an answer has one entry.
             if answer.is_some() {
                 batch.idempotency = answer;
-                writer.append(batch.take(), &mut progress).await?;
+                writer.append(batch.take(), progress).await?;
                 outcomes += 1;
             }
         }
     }
-    writer.append(batch.take(), &mut progress).await?;
-    writer.wait_until_at_most(0, &mut progress).await?;
-    let (head, tree) = verify(to).await?;
-    outcomes += verify_answers(from, to, head.position).await?;
-    // The source may have grown meanwhile, or have rows that its head doesn't include.
-    let later = from.raw_after(row_position(end.position), 1).await.map_err(CopyError::Source)?;
-    let source = from.head().await.map_err(CopyError::Source)?;
-    if source == end && !later.is_empty() {
-        let reason = "there are entries after the log's head";
-        return Err(CopyError::Source(ReadError::corrupt(end.position, reason)));
-    }
-    if source != head {
-        let source_end = source.position;
-        let target_end = head.position;
-        return Err(if source_end == target_end {
-            CopyError::Diverged { position: target_end }
-        } else {
-            CopyError::Grows { source_end, target_end }
-        });
-    }
-    let entries = head.position.get().saturating_sub(start.position.get());
-    Ok(Copied { entries, outcomes, head, tree })
+    writer.append(batch.take(), progress).await?;
+    writer.wait_until_at_most(0, progress).await?;
+    Ok((end, outcomes))
 }
 
 /// Verifies the whole source before anything is written. Ignores entries that are appended
@@ -199,10 +260,9 @@ async fn answers_after(
     from: &mut dyn RawLog,
     copied: Position,
 ) -> Result<BTreeMap<i64, Idempotency>, CopyError> {
-    let answers = from.outcomes().await.map_err(CopyError::Source)?.into_iter();
+    let answers = from.outcomes(copied).await.map_err(CopyError::Source)?.into_iter();
     let missing = answers.filter_map(|RawOutcome { idempotency, position }| {
-        let position = position.filter(|position| *position > copied)?;
-        Some((row_position(position), idempotency))
+        Some((row_position(position?), idempotency))
     });
     Ok(missing.collect())
 }
@@ -216,10 +276,9 @@ struct Batch {
 }
 
 impl Batch {
-    fn push(&mut self, row: RawRow) {
-        let RawRow { entry, payload, .. } = row;
-        self.bytes += entry.len() + payload.len();
-        self.entries.push(Pair { entry, payload });
+    fn push(&mut self, pair: Pair) {
+        self.bytes += pair.entry.len() + pair.payload.len();
+        self.entries.push(pair);
     }
 
     fn is_full(&self) -> bool {
@@ -265,16 +324,17 @@ impl TargetWriter<'_> {
     }
 }
 
-/// Compares the stored answers of both logs up to `end`. Copies those to refused requests, which
-/// the target may lack, and returns their number. Reads the answers again, because there may be new
-/// ones.
+/// Compares the stored answers of both logs after `start` and up to `end`. From [`Position::START`] on, it also copies
+/// those to refused requests, and returns their number. Reads the answers again, because there may be new ones.
 async fn verify_answers(
     from: &mut dyn RawLog,
     to: &dyn AppendLog,
+    start: Position,
     end: Position,
 ) -> Result<u64, CopyError> {
     let mut copied = 0;
-    for RawOutcome { idempotency, position } in from.outcomes().await.map_err(CopyError::Source)? {
+    let answers = from.outcomes(start).await.map_err(CopyError::Source)?;
+    for RawOutcome { idempotency, position } in answers {
         if position.is_some_and(|position| position > end) {
             continue;
         }
@@ -332,7 +392,7 @@ mod tests {
 
     use super::*;
     use crate::conformance::append_after;
-    use crate::log::ReadLog;
+    use crate::log::{RawRow, ReadLog};
     use crate::memory::MemoryLog;
 
     fn keyed(append: Append, key: &str) -> Append {
@@ -364,9 +424,12 @@ mod tests {
             self.log.raw_after(after, limit)
         }
 
-        fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+        fn outcomes(
+            &mut self,
+            after: Position,
+        ) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
             Box::pin(async move {
-                let outcomes = self.log.outcomes().await?;
+                let outcomes = self.log.outcomes(after).await?;
                 if let Some(append) = self.meanwhile.take() {
                     self.log.append(append).await.unwrap();
                 }
@@ -393,6 +456,17 @@ mod tests {
         let kept = target.outcome("tester", "second").await.unwrap().unwrap();
         let at = Position::new(2).unwrap();
         assert_eq!(kept.position, Some(at));
+    }
+
+    #[tokio::test]
+    async fn a_backup_follows_a_source_that_grows() {
+        let mut source = busy(&["b"], "second").await;
+        let target = MemoryLog::default();
+        let first = catch_up(&mut source, &target, |_| ()).await.unwrap();
+        assert_eq!(first.position, Position::FIRST);
+        let second = catch_up(&mut source, &target, |_| ()).await.unwrap();
+        assert_eq!(second, ReadLog::head(&source.log));
+        assert!(target.outcome("tester", "second").await.unwrap().is_some());
     }
 
     #[tokio::test]

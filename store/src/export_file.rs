@@ -106,7 +106,7 @@ impl RawLog for ExportFile {
     }
 
     /// An export contains no answers.
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+    fn outcomes(&mut self, _after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
         Box::pin(async { Ok(Vec::new()) })
     }
 }
@@ -137,7 +137,8 @@ mod tests {
         let backup = folder.path().join("backup.db");
         let export = folder.path().join("log.jsonl");
         let log = log(&whole, 20).await;
-        log.backup(&backup).unwrap();
+        let restored = SqliteLog::open(&backup).unwrap();
+        copy(&mut SqliteAudit::open_read_only(&whole).unwrap(), &restored, |_| ()).await.unwrap();
         for _ in 20..35 {
             log.append(append_after(log.head(), &["a"])).await.unwrap();
         }
@@ -145,7 +146,6 @@ mod tests {
             .unwrap()
             .export(File::create(&export).unwrap())
             .unwrap();
-        let restored = SqliteLog::open(&backup).unwrap();
         assert_eq!(restored.head().position.get(), 20);
         let mut source = ExportFile::open(&export).unwrap();
         let copied = copy(&mut source, &restored, |_| ()).await.unwrap();

@@ -74,7 +74,6 @@ pub use read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 pub use sqlite::{
     SqliteLog,
     audit::{AuditExportError, SqliteAudit},
-    backup::BackupError,
     read_only::{ReadOnlyError, open_read_only},
 };
 

@@ -14,7 +14,7 @@ use crate::sqlite::SqliteLog;
 use crate::sqlite::audit::SqliteAudit;
 use crate::sqlite::key_values::SqliteKeyValues;
 
-/// Where a log is: `PATH` or `sqlite:PATH`, `postgres://user@host:port/database`,
+/// Where a log is: `PATH` or `sqlite:PATH`, `postgres://user@host:port[,host:port…]/database`,
 /// `kurrentdb://host:port` (or `esdb://…`). Never contains a password.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LogLocation {
@@ -46,6 +46,11 @@ pub enum LocationError {
 }
 
 impl LogLocation {
+    /// Returns `true` for PostgreSQL with several hosts.
+    pub fn is_postgres_cluster(&self) -> bool {
+        matches!(self, Self::Postgres(url) if url_of_each_host(url).len() > 1)
+    }
+
     /// Opens the log for appending, and creates it if there is none. Only one process can have it
     /// open.
     pub async fn open(&self, options: &Options) -> Result<Arc<dyn AppendLog>, OpenError> {
@@ -88,6 +93,14 @@ impl LogLocation {
         let file = file.to_owned();
         Ok(Arc::new(blocking(move || SqliteKeyValues::open(&file)).await?))
     }
+}
+
+/// Turns `postgres://user@db1,db2/ledger` into `postgres://user@db1/ledger` and `postgres://user@db2/ledger`.
+pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (user, hosts) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
+    hosts.split(',').map(|host| format!("{scheme}://{user}{host}{path}")).collect()
 }
 
 fn no_kurrentdb() -> OpenError {
@@ -143,7 +156,7 @@ fn check_url(scheme: &str, rest: &str) -> Result<(), LocationError> {
     let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
     // A query can name a socket's folder: postgres:///db?host=/run/postgresql.
     let names_host = query.split('&').any(|pair| pair.starts_with("host="));
-    if host.is_empty() && !names_host {
+    if host.split(',').any(str::is_empty) && !names_host {
         return Err(LocationError::NoHost { scheme: scheme.to_owned() });
     }
     Ok(())
@@ -184,6 +197,17 @@ mod tests {
             assert_eq!(parsed(text), Ok(LogLocation::Kurrent(text.to_owned())));
             assert_eq!(parsed(text).unwrap().to_string(), text);
         }
+    }
+
+    #[test]
+    fn each_host_gets_the_user_and_the_parameters() {
+        assert_eq!(
+            url_of_each_host("postgres://me@a,[::1]:5433/db?options=x,y"),
+            ["postgres://me@a/db?options=x,y", "postgres://me@[::1]:5433/db?options=x,y"]
+        );
+        assert!(parsed("postgres://a,b").unwrap().is_postgres_cluster());
+        assert!(!parsed("postgres://me,you@a/db").unwrap().is_postgres_cluster());
+        assert!(matches!(parsed("postgres://me@a,/db"), Err(LocationError::NoHost { .. })));
     }
 
     #[test]

@@ -112,6 +112,12 @@ pub trait AppendLog: ReadLog {
 
     /// Why the log has stopped for good. `None` while it works.
     fn stop_reason(&self) -> Option<String>;
+
+    /// Returns `true` if the database is set to answer appends before a replica has them. Only PostgreSQL has such a
+    /// setting.
+    fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
+        Box::pin(std::future::ready(Ok(false)))
+    }
 }
 
 /// All entries of a log from a position on, in batches, without an end.
@@ -199,6 +205,7 @@ pub trait RawLog: Send {
         limit: usize,
     ) -> BoxFuture<'_, Result<Vec<RawRow>, ReadError>>;
 
-    /// Returns all stored answers, unsorted. They need some hundred bytes of memory each.
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>>;
+    /// Returns the stored answers of the entries after a position, unsorted. They need some hundred bytes of memory each.
+    /// Answers to refused requests have no position, and come only with [`Position::START`].
+    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>>;
 }

@@ -204,9 +204,12 @@ impl RawLog for MemoryLog {
         Box::pin(async move { Ok(page) })
     }
 
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
         let outcomes = self.with(|state| {
-            let outcomes = state.contents.outcomes.iter();
+            let outcomes =
+                state.contents.outcomes.iter().filter(|(_, stored)| {
+                    after == Position::START || stored.position > Some(after)
+                });
             let outcomes = outcomes.map(|((caller, key), stored)| {
                 RawOutcome::of(caller.clone(), key.clone(), stored.clone())
             });

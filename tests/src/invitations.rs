@@ -145,8 +145,7 @@ impl Deployment {
         let file = self.root.join("names.json");
         std::fs::write(&file, names.to_string()).expect("a file");
         let mut store = self.desk.programs.server();
-        store.arg("names").arg(&file).arg("--data").arg(&self.server.data);
-        store.arg("--passphrase-file").arg(self.server.folder.join("passphrase"));
+        store.arg("names").arg(&file).arg("--config").arg(self.server.config());
         let output = store.output().expect("a command");
         assert!(output.status.success(), "{output:?}");
         std::fs::remove_file(&file).expect("a removed file");

@@ -745,23 +745,21 @@ impl Deployment {
     }
 
     fn own_files(&self, command: &mut Command) {
-        command.arg("--data").arg(&self.server.data);
-        command.arg("--passphrase-file").arg(self.server.folder.join("passphrase"));
+        command.arg("--config").arg(self.server.config());
     }
 
     fn as_officer(&self, command: &mut Command) {
-        let token = &self.desk.institution.officer.token_file;
-        command.args(["--server", &self.desk.url, "--token-file"]).arg(token);
+        command.arg("--config").arg(self.desk.institution.officer.config(&self.desk.url));
     }
 
     /// Exports the last proof to a folder, and its secret beside it. Returns the folder that everybody gets, and
     /// one client's file.
-    fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
+    pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let folder = self.root.join(name);
         self.reserves(&["export"], |command| {
             command.arg(&folder).arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
-            self.as_officer(command);
+            command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));
         });
         let parts = folder.join("clients").read_dir().expect("a folder").flatten();
         let files = parts.flat_map(|part| part.path().read_dir().expect("a folder").flatten());

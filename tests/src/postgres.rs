@@ -24,6 +24,7 @@ use std::time::{Duration, Instant};
 
 const READY_WITHIN: Duration = Duration::from_mins(1);
 const POLL: Duration = Duration::from_millis(20);
+const DEFAULT_PORT: u16 = 5432;
 
 /// A shell script that waits until its input closes, which happens when its owner ends. Then it
 /// stops the server and removes the folder. It ignores the signals of a terminal.
@@ -40,6 +41,8 @@ rm -rf "$1""#;
 #[derive(Debug)]
 pub struct Cluster {
     folder: PathBuf,
+    /// It is also in the name of the Unix socket.
+    port: u16,
     programs: PathBuf,
     user: Option<String>,
     keeper: Child,
@@ -49,7 +52,7 @@ pub struct Cluster {
 impl Cluster {
     /// Creates and starts a server in a temporary folder. Panics if PostgreSQL isn't installed.
     pub fn start() -> Self {
-        let cluster = Self::empty();
+        let cluster = Self::empty(DEFAULT_PORT);
         cluster.run("initdb", |command| {
             command.args(["--no-sync", "--auth=trust", "--username=postgres", "--encoding=UTF8"]);
             command.args(["--locale=C", "--pgdata"]).arg(cluster.data());
@@ -61,7 +64,7 @@ impl Cluster {
 
     /// Starts a second server from an online backup of this one, which keeps running.
     pub fn backup(&self) -> Self {
-        let cluster = Self::empty();
+        let cluster = Self::empty(DEFAULT_PORT);
         cluster.run("pg_basebackup", |command| {
             command.args(["--no-sync", "--checkpoint=fast", "--username=postgres", "--host"]);
             command.arg(&self.folder).arg("--pgdata").arg(cluster.data());
@@ -71,7 +74,8 @@ impl Cluster {
         cluster
     }
 
-    fn empty() -> Self {
+    /// Creates only the folder, for a server that something else starts.
+    pub(crate) fn empty(port: u16) -> Self {
         let programs = programs();
         let folder = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
         // The shell script removes the folder, even if this program is killed.
@@ -84,7 +88,7 @@ impl Cluster {
             .spawn()
             .unwrap();
         let user = unprivileged(&folder);
-        Self { folder, programs, user, keeper, databases: AtomicU32::new(0) }
+        Self { folder, port, programs, user, keeper, databases: AtomicU32::new(0) }
     }
 
     fn configure(&self) {
@@ -121,7 +125,7 @@ impl Cluster {
         let output = Command::new(self.programs.join("psql"))
             .args(["-X", "-q", "-A", "-t", "-v", "ON_ERROR_STOP=1", "-h"])
             .arg(&self.folder)
-            .args(["-U", login, "-d", database, "-c", sql])
+            .args(["-p", &self.port.to_string(), "-U", login, "-d", database, "-c", sql])
             .output()
             .unwrap();
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).trim().to_owned();
@@ -152,7 +156,8 @@ impl Cluster {
         }
         // Stale lock files are removed. A killed process may still be a zombie, and PostgreSQL
         // would take its id for a running server.
-        for lock in [self.data().join("postmaster.pid"), self.folder.join(".s.PGSQL.5432.lock")] {
+        let socket_lock = self.folder.join(format!(".s.PGSQL.{}.lock", self.port));
+        for lock in [self.data().join("postmaster.pid"), socket_lock] {
             fs::remove_file(lock).unwrap();
         }
     }
@@ -179,18 +184,18 @@ impl Cluster {
         text.lines().next()?.trim().parse().ok()
     }
 
-    /// PostgreSQL's programs refuse to run as root.
+    /// A command that runs as the folder's owner, because PostgreSQL's programs refuse to run as root.
+    pub(crate) fn as_owner(&self, program: &Path) -> Command {
+        let Some(user) = &self.user else { return Command::new(program) };
+        let mut command = Command::new("setpriv");
+        command.args(["--reuid", user, "--regid", &group_of(user), "--clear-groups"]);
+        command.args(["--pdeathsig", "KILL", "--"]).arg(program);
+        command
+    }
+
     fn run(&self, name: &str, arguments: impl FnOnce(&mut Command)) {
         let program = self.programs.join(name);
-        let mut command = match &self.user {
-            None => Command::new(&program),
-            Some(user) => {
-                let mut command = Command::new("setpriv");
-                command.args(["--reuid", user, "--regid", &group_of(user), "--clear-groups", "--"]);
-                command.arg(&program);
-                command
-            }
-        };
+        let mut command = self.as_owner(&program);
         arguments(&mut command);
         let output = self.folder.join(format!("{name}.out"));
         let out = fs::File::create(&output).unwrap();
@@ -220,7 +225,7 @@ pub fn signal(name: &str, processes: &[u32]) {
 }
 
 /// The folder with the programs of the newest installed version.
-fn programs() -> PathBuf {
+pub(crate) fn programs() -> PathBuf {
     if let Some(chosen) = std::env::var_os("STRONGROOM_POSTGRES_BIN") {
         return PathBuf::from(chosen);
     }

@@ -5,6 +5,7 @@ use std::fmt;
 
 use rand::{RngCore as _, rngs::OsRng};
 use sha2::{Digest as _, Sha256};
+use strongroom_domain::Digest;
 use strongroom_secrets::SecretText;
 use subtle::ConstantTimeEq as _;
 
@@ -62,6 +63,11 @@ impl TokenText {
 }
 
 impl TokenParts {
+    /// `digest` is the SHA-256 of a secret that only the token's owner has.
+    pub const fn new(id: TokenId, digest: Digest) -> Self {
+        Self { id, hash: digest.0 }
+    }
+
     pub fn read(text: &str) -> Option<Self> {
         let rest = text.strip_prefix(PREFIX)?.strip_prefix('_')?;
         let (id, secret) = rest.split_once('_')?;
@@ -71,8 +77,9 @@ impl TokenParts {
         Some(Self { id: TokenId::parse(id)?, hash: Sha256::digest(secret.as_bytes()).into() })
     }
 
-    pub(super) fn hash(&self) -> &[u8; 32] {
-        &self.hash
+    /// The SHA-256 of the token's secret.
+    pub const fn digest(&self) -> Digest {
+        Digest(self.hash)
     }
 
     /// Compares in constant time.

@@ -84,9 +84,22 @@ impl Tokens {
         }
         let (text, parts) = TokenText::generate();
         let record = TokenRecord { grant, issued_at: now, revoked_at: None };
-        let stored = StoredToken { hash: Digest(*parts.hash()), record };
+        let stored = StoredToken { hash: parts.digest(), record };
         self.0.put(&key(&parts.id), &stored).await?;
         Ok((text, parts.id))
+    }
+
+    /// Accepts a token that its owner has created. A token with the same id stays as it is, also if it was revoked.
+    pub async fn admit(
+        &self,
+        token: &TokenParts,
+        grant: Grant,
+        now: Timestamp,
+    ) -> Result<(), StateError> {
+        let record = TokenRecord { grant, issued_at: now, revoked_at: None };
+        let stored = StoredToken { hash: token.digest(), record };
+        self.0.write(vec![self.0.create(&key(&token.id), &stored)?]).await?;
+        Ok(())
     }
 
     pub async fn revoke(&self, id: &str, now: Timestamp) -> Result<(), TokenError> {

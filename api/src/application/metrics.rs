@@ -1,15 +1,17 @@
 //! Metrics for Prometheus. Callers can't choose labels, so their number is limited.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     fmt::Write as _,
+    fs,
     sync::{
         Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use strongroom_domain::{Amount, charter::Role, proposal::Proposal};
+use strongroom_commands::signers::SignerFigures;
+use strongroom_domain::{Amount, SignerId, charter::Role, proposal::Proposal};
 use strongroom_node_clients::Liquidity;
 
 use super::{Application, Operation, operation::get, views};
@@ -96,6 +98,7 @@ impl Application {
         let reached = self.0.parts.projections.head().position;
         let done = self.metrics().done.load(Ordering::Relaxed);
         let mut text = self.checkpoint_metrics();
+        text.push_str("# TYPE strongroom_active gauge\nstrongroom_active 1\n");
         // Writing to a String doesn't fail, so the results are ignored.
         let _ = write!(
             text,
@@ -140,6 +143,8 @@ impl Application {
             let _ = writeln!(text, "strongroom_http_answers_total{{status=\"{status}\"}} {count}");
         }
         text.push_str(&self.own_node_metrics());
+        text.push_str(&self.signer_metrics());
+        text.push_str(&self.safety_metrics());
         text.push_str(&self.job_metrics());
         text
     }
@@ -169,29 +174,88 @@ impl Application {
         text
     }
 
-    /// Steps, waiting items and open alarms, by job.
+    /// Returns what the connected signers say about their machines.
+    pub fn signer_figures(&self) -> BTreeMap<SignerId, SignerFigures> {
+        self.0.parts.signers.figures()
+    }
+
+    /// The figures of each configured signer. One that isn't connected has only the first.
+    fn signer_metrics(&self) -> String {
+        let signers = &self.0.parts.signers;
+        let positions = signers.positions();
+        let mut configured: BTreeSet<_> = signers.disconnected_signers().into_keys().collect();
+        configured.extend(positions.keys());
+        let figures = signers.figures();
+        let head = self.bus().log().head().position.get();
+        let mut connected = "# TYPE strongroom_signer_connected gauge\n".to_owned();
+        let mut behind = "# TYPE strongroom_signer_entries_behind gauge\n".to_owned();
+        let mut info = "# TYPE strongroom_signer_info gauge\n".to_owned();
+        let mut disk = "# TYPE strongroom_signer_disk_free_bytes gauge\n".to_owned();
+        for signer in configured {
+            let name = self.signer_label(signer).unwrap_or_else(|| signer.to_string());
+            let label = format!("signer=\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""));
+            let is_connected = u8::from(positions.contains_key(&signer));
+            let _ = writeln!(connected, "strongroom_signer_connected{{{label}}} {is_connected}");
+            if let Some(position) = positions.get(&signer) {
+                let count = head.saturating_sub(*position);
+                let _ = writeln!(behind, "strongroom_signer_entries_behind{{{label}}} {count}");
+            }
+            let Some(SignerFigures { version, free_bytes }) = figures.get(&signer) else {
+                continue;
+            };
+            let _ = writeln!(info, "strongroom_signer_info{{{label},version=\"{version}\"}} 1");
+            if let Some(bytes) = free_bytes {
+                let _ = writeln!(disk, "strongroom_signer_disk_free_bytes{{{label}}} {bytes}");
+            }
+        }
+        [connected, behind, info, disk].concat()
+    }
+
+    /// The interruptions of withdrawals, and the age of the last backup, which is infinite if there is none.
+    fn safety_metrics(&self) -> String {
+        let interruptions = self.interruptions();
+        let everything =
+            interruptions.iter().filter(|interruption| interruption.everything).count();
+        let some = interruptions.len().saturating_sub(everything);
+        let backed_up_at = fs::metadata(&self.0.parts.last_backup).and_then(|file| file.modified());
+        let age = backed_up_at.map_or_else(
+            |_missing| "+Inf".to_owned(),
+            |time| time.elapsed().unwrap_or_default().as_secs().to_string(),
+        );
+        format!(
+            "# TYPE strongroom_interruptions gauge\n\
+             strongroom_interruptions{{covers=\"everything\"}} {everything}\n\
+             strongroom_interruptions{{covers=\"some\"}} {some}\n\
+             # TYPE strongroom_backup_age_seconds gauge\nstrongroom_backup_age_seconds {age}\n"
+        )
+    }
+
+    /// Steps, waiting items and open alarms, by job. The label is `task`, because Prometheus sets `job` itself.
     fn job_metrics(&self) -> String {
         let mut text = "# TYPE strongroom_job_steps_total counter\n".to_owned();
-        for ((job, result), count) in self.worker().steps() {
+        let steps = self.worker().steps();
+        for ((job, result), count) in &steps {
             let _ = writeln!(
                 text,
-                "strongroom_job_steps_total{{job=\"{job}\",result=\"{result}\"}} {count}"
+                "strongroom_job_steps_total{{task=\"{job}\",result=\"{result}\"}} {count}"
             );
         }
         let waiting = self.worker().all_waiting().into_keys();
-        let alarms = self.worker().alarms().into_keys();
-        for (name, jobs_and_items) in [
-            ("strongroom_job_items_waiting", waiting.collect::<Vec<_>>()),
-            ("strongroom_alarms_open", alarms.collect()),
+        let alarms = self.0.parts.alarms.list();
+        for (name, jobs) in [
+            ("strongroom_job_items_waiting", waiting.map(|(job, _)| job).collect::<Vec<&str>>()),
+            ("strongroom_alarms_open", alarms.iter().map(|alarm| alarm.job.as_str()).collect()),
         ] {
-            let mut by_job: BTreeMap<&str, usize> = BTreeMap::new();
-            for (job, _) in jobs_and_items {
+            // Zeros are written too, so that a missing line always means that the server doesn't answer.
+            let mut by_job: BTreeMap<&str, usize> =
+                steps.keys().map(|(job, _)| (*job, 0)).collect();
+            for job in jobs {
                 let count = by_job.entry(job).or_default();
                 *count = count.saturating_add(1);
             }
             let _ = writeln!(text, "# TYPE {name} gauge");
             for (job, count) in by_job {
-                let _ = writeln!(text, "{name}{{job=\"{job}\"}} {count}");
+                let _ = writeln!(text, "{name}{{task=\"{job}\"}} {count}");
             }
         }
         text

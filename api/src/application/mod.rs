@@ -47,6 +47,7 @@ pub use transfers::RequestTransaction;
 
 use std::{
     ops::Deref,
+    path::PathBuf,
     sync::{Arc, LazyLock},
     time::Duration,
 };
@@ -130,6 +131,8 @@ pub struct ApplicationParts {
     pub state: ServerState,
     /// How long after a backup or its last test officers should test it again.
     pub drill_every_s: u64,
+    /// The file that `strongroom backup` writes when it has finished.
+    pub last_backup: PathBuf,
 }
 
 impl Application {

@@ -746,6 +746,8 @@ views! {
         job: String = alarm.job,
         /// What waits: a transfer, a key, a network, or a service that several items wait for.
         subject: String = alarm.subject,
+        /// The labels of the signers that the subject names, if they have any.
+        label: Option<String> = None,
         /// What is wrong.
         reason: String = alarm.reason,
         /// Since when something has been wrong.

@@ -2,7 +2,7 @@
 //! the rest can contain a secret.
 
 use serde::Deserialize;
-use strongroom_domain::charter::Role;
+use strongroom_domain::{SignerId, charter::Role, labels::Labelled};
 use utoipa::IntoParams;
 
 use super::{
@@ -73,7 +73,19 @@ struct MessageFilter {
 impl Application {
     /// Returns all open alarms, oldest first.
     pub fn alarms(&self) -> Vec<views::Alarm> {
-        self.0.parts.alarms.list().into_iter().map(Into::into).collect()
+        let alarms = self.0.parts.alarms.list().into_iter().map(|alarm| {
+            // A subject can name several signers, a signer with a key, or a signer as a witness.
+            let words = alarm.subject.split([' ', ',', '/']);
+            let labels: Vec<_> =
+                words.filter_map(|word| self.signer_label(word.parse().ok()?)).collect();
+            let label = (!labels.is_empty()).then(|| labels.join(", "));
+            views::Alarm { label, ..alarm.into() }
+        });
+        alarms.collect()
+    }
+
+    pub(super) fn signer_label(&self, signer: SignerId) -> Option<String> {
+        self.bus().read(|state| state.labels.of(Labelled::Signer(signer)).map(ToString::to_string))
     }
 
     /// Returns all webhooks, and how many of their messages wait or were given up.

@@ -110,7 +110,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("machine", ID),
     ("message", "msg_0193a5b0"),
     ("method", "passkey"),
-    ("metrics.answer", "# TYPE strongroom_log_position gauge\nstrongroom_log_position 1200\n…"),
     ("most", "500000000"),
     ("name", "ada"),
     ("networks", r#"["203.0.113.0/24"]"#),

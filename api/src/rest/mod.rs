@@ -130,7 +130,6 @@ fn documented() -> OpenApiRouter<Shared> {
         .routes(routes!(document::openapi))
         .routes(routes!(system::healthz))
         .routes(routes!(system::readyz))
-        .routes(routes!(system::metrics))
 }
 
 /// Signing in and out, and a person's own sessions and passkeys.

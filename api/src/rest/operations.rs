@@ -71,7 +71,6 @@ static OTHERS: &[Other] = &[
     // These say nothing about custody: checkpoints and tiles are only hashes.
     ("read-health", ANYBODY.under_load(Load::NeverRefused), &[("GET", "/healthz")]),
     ("read-readiness", ANYBODY, &[("GET", "/readyz")]),
-    ("read-metrics", ANYBODY, &[("GET", "/metrics")]),
     ("read-openapi", ANYBODY, &[("GET", "/api/v1/openapi.json")]),
     (
         "open-page",

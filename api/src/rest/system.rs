@@ -1,11 +1,11 @@
-//! Health and metrics, for people who run the system, and what every answer needs.
+//! Health, for people who run the system, and what every answer needs.
 
 use axum::{
     Json,
     extract::{Path, Request, State},
     http::{HeaderMap, HeaderValue, StatusCode, header},
     middleware::Next,
-    response::{IntoResponse, Response},
+    response::Response,
 };
 
 use super::{Problem, ProblemDocument, Problems, Shared};
@@ -31,15 +31,8 @@ pub async fn healthz() -> &'static str {
     (status = 200, description = "It can.", body = String),
     (status = 503, description = "It can't. `detail` says why.", body = ProblemDocument,
      content_type = "application/problem+json")))]
-pub(super) async fn readyz(State(application): State<Application>) -> Result<String, Problem> {
+pub async fn readyz(State(application): State<Application>) -> Result<String, Problem> {
     Ok(application.ready().await?)
-}
-
-/// Returns measurements in the text format of Prometheus.
-#[utoipa::path(get, path = "/metrics", tag = "system", security(()),
-    responses((status = 200, description = "The measurements.", body = String)))]
-pub(super) async fn metrics(State(application): State<Application>) -> impl IntoResponse {
-    ([(header::CONTENT_TYPE, "text/plain; version=0.0.4")], application.metrics_text())
 }
 
 #[expect(clippy::unused_async, reason = "axum takes only asynchronous handlers")]

@@ -99,11 +99,8 @@ impl SignIn {
         parts: SignInParts,
     ) -> Result<Self, SignInError> {
         let SignInParts { program, state, sealer, charter, clock, has_served } = parts;
-        let site = Site::new(program, config.origin.as_deref(), listens)?;
-        let proxies = match &config.trusted_proxies {
-            None if site.scheme() == "https" => return Err(site.without_proxies().into()),
-            named => named.clone().unwrap_or_default(),
-        };
+        let site = Self::main_site(program, config, listens)?;
+        let proxies = config.trusted_proxies.clone().unwrap_or_default();
         let people = People(state.clone());
         // The state is new until the secret for names is created below. So after a crash, this is done again.
         if has_served && state.is_new().await? {
@@ -122,6 +119,19 @@ impl SignIn {
             proxies,
             clock,
         })
+    }
+
+    /// Checks the configuration, and returns the site that it describes.
+    pub fn main_site(
+        program: Program,
+        config: &SignInConfig,
+        listens: SocketAddr,
+    ) -> Result<Site, SignInError> {
+        let site = Site::new(program, config.origin.as_deref(), listens)?;
+        if site.scheme() == "https" && config.trusted_proxies.is_none() {
+            return Err(site.without_proxies().into());
+        }
+        Ok(site)
     }
 
     /// The same people and passkeys at another address of the server.

@@ -112,6 +112,7 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
         | Reply::Cosigned { .. }
         | Reply::WitnessConflict { .. }
         | Reply::Usable
+        | Reply::Entries { .. }
         | Reply::Covered { .. }
         | Reply::EpochConfirmed { .. }
         | Reply::Spoke { .. }

@@ -13,8 +13,10 @@ pub struct Health {
     pub counted: u64,
     /// Rounds with too few cosignatures.
     pub failed: u64,
-    /// Why the last round failed. `None` after a successful one.
+    /// Why the last round failed, or else why its checkpoint isn't on disk. `None` if both worked.
     pub trouble: Option<String>,
+    /// Why the newest checkpoint isn't on disk. It is kept apart, because a successful round doesn't end it.
+    write_error: Option<String>,
     /// Witnesses that didn't cosign last time, and why.
     pub silent: BTreeMap<String, String>,
     /// The silent witnesses that have another history of this log.
@@ -42,7 +44,14 @@ pub(super) struct SharedHealth(Mutex<Health>);
 
 impl SharedHealth {
     pub(super) fn now(&self) -> Health {
-        self.update(|health| health.clone())
+        let mut health = self.update(|health| health.clone());
+        health.trouble = health.trouble.or_else(|| health.write_error.clone());
+        health
+    }
+
+    /// Records why the newest checkpoint can't be written, or that it was.
+    pub(super) fn set_write_error(&self, reason: Option<String>) {
+        self.update(|health| health.write_error = reason);
     }
 
     pub(super) fn counted(&self, size: u64) {

@@ -39,6 +39,10 @@ impl Policy {
         &self.origin
     }
 
+    pub(super) const fn log(&self) -> &LogVerifier {
+        &self.log
+    }
+
     /// The policy as a file for outsiders (C2SP tlog-policy).
     pub fn text(&self) -> String {
         self.witnesses.to_string()

@@ -1,13 +1,14 @@
 //! The interfaces that publishing checkpoints needs: the log's private keys, witnesses, and a place for
 //! the newest checkpoint.
 
-use strongroom_ledger::{Digest, TreeHead};
+use strongroom_ledger::{Digest, LogVerifier, TreeHead};
 use strongroom_store::BoxFuture;
 
 /// Signs with the log's private keys, and blocks meanwhile.
 pub trait CheckpointSigner: Send + Sync {
-    /// Returns a checkpoint with both signatures of the log (C2SP tlog-checkpoint).
-    fn sign(&self, origin: &str, head: TreeHead) -> Result<String, String>;
+    /// Returns a checkpoint with both signatures of the log (C2SP tlog-checkpoint). `log` has the name
+    /// and the public keys that are in force.
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String>;
 }
 
 /// Saves the newest checkpoint, by which a restart recognises a restored older copy of the log.

@@ -21,6 +21,10 @@ use tokio::time::Instant;
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(1);
 /// How often silent witnesses are asked if nothing else needs a round.
 const SILENT_INTERVAL: Duration = Duration::from_mins(1);
+/// An alarm opens once there has been no new checkpoint for this long, because then all withdrawals wait.
+const TROUBLE_ALARM_AFTER: Duration = Duration::from_mins(1);
+/// How often to look whether that time is over.
+const TROUBLE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Publisher(pub(super) Arc<Shared>);
 
@@ -34,6 +38,8 @@ pub(super) enum Item {
     /// Report a witness that doesn't cosign, even if the others are enough. A round requests this for each such
     /// witness (`round.rs`), so it is not among the job's initial items.
     Witness(String),
+    /// Raise an alarm if rounds or writes keep failing. They request this while they fail, and once afterwards.
+    Trouble,
 }
 
 impl fmt::Display for Item {
@@ -42,6 +48,7 @@ impl fmt::Display for Item {
             Self::Round => f.write_str("cosignatures"),
             Self::Keep => f.write_str("checkpoint file"),
             Self::Witness(name) => write!(f, "witness {name}"),
+            Self::Trouble => f.write_str("all withdrawals"),
         }
     }
 }
@@ -68,11 +75,18 @@ impl Job for Publisher {
     }
 
     async fn step(&self, item: &Item, last: &mut Option<Instant>) -> Result<Next, StepError> {
-        match item {
+        let is_troubled = || self.0.health.now().trouble.is_some();
+        let was_troubled = is_troubled();
+        let next = match item {
             Item::Round => self.round(last).await,
             Item::Keep => self.keep().await,
-            Item::Witness(name) => self.report(name),
+            Item::Witness(name) => return self.report(name),
+            Item::Trouble => return Ok(self.report_trouble()),
+        };
+        if was_troubled || is_troubled() {
+            self.0.request(Item::Trouble);
         }
+        next
     }
 }
 
@@ -129,9 +143,10 @@ impl Publisher {
         let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
         if !is_saved && let Err(reason) = write(Arc::clone(keeper), Arc::clone(&newest)).await {
             let reason = format!("the checkpoint can't be written: {reason}");
-            health.troubled(&reason);
+            health.set_write_error(Some(reason.clone()));
             return Err(StepError::Unavailable(reason));
         }
+        health.set_write_error(None);
         on_disk.send_replace(Some(newest));
         if let Some(earlier) = board.unsaved() {
             let last_time = earlier.last().map(|checkpoint| checkpoint.since);
@@ -141,6 +156,16 @@ impl Publisher {
             }
         }
         Ok(Next::Done)
+    }
+
+    /// Waits until checkpoints work again, after a minute with an alarm.
+    fn report_trouble(&self) -> Next {
+        let Some(reason) = self.0.health.now().trouble else { return Next::Done };
+        let action = "bring back the signers, witnesses or disk space that are missing \
+                      (docs/operate/problems.md)";
+        let wait = Wait::new(format!("there is no new checkpoint: {reason}"))
+            .until(after(self.0.bus.now(), TROUBLE_INTERVAL));
+        Next::Wait(wait.alarm(Role::Administrator, action).delayed(TROUBLE_ALARM_AFTER))
     }
 
     /// Reports why a witness doesn't cosign. Raises an alarm if it has another history of the log.

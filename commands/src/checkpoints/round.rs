@@ -73,11 +73,15 @@ impl Draft {
 pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64, String> {
     let log = shared.bus.log();
     let size = log.head().position.get();
+    // Keys must not sign the entry that replaces them, which may have come since the policy was read.
+    if shared.origin().as_deref() != Some(policy.origin()) {
+        return Err("the log has just got new keys".to_owned());
+    }
     let head = tree_head(log.as_ref(), size).await;
     let head = head.map_err(|error| format!("our own log: {error}"))?;
     let signer = Arc::clone(&shared.signer);
-    let origin = policy.origin().to_owned();
-    let signing = tokio::task::spawn_blocking(move || signer.sign(&origin, head)).await;
+    let verifier = policy.log().clone();
+    let signing = tokio::task::spawn_blocking(move || signer.sign(&verifier, head)).await;
     let note = signing.map_err(|_died| "the task that signs panicked".to_owned())??;
     // From here on, drafts of earlier rounds are stale, and no further witness is asked to cosign
     // them.
@@ -157,8 +161,11 @@ fn post(
     checkpoint: CosignedCheckpoint,
 ) {
     let size = checkpoint.head.size;
-    shared.board.post(&Arc::new(checkpoint));
-    shared.request(Item::Keep);
+    // A slow witness can answer after the log got new keys. Its checkpoint must not replace theirs.
+    if shared.origin().as_ref() == Some(&checkpoint.origin) {
+        shared.board.post(&Arc::new(checkpoint));
+        shared.request(Item::Keep);
+    }
     finish(result_sender, Ok(size));
 }
 

@@ -126,12 +126,7 @@ impl Signers {
             Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
         };
         match &*peer.connection.borrow() {
-            SignerConnection::Connected { .. } => match self.0.clock.difference(signer) {
-                None => Ok(Next::Done),
-                Some(difference) => {
-                    alarm(&difference, "correct the clock that is wrong (docs/operate/problems.md)")
-                }
-            },
+            SignerConnection::Connected { .. } => Ok(self.check_clock(signer)),
             SignerConnection::Disconnected { reason, action: None } => {
                 Err(StepError::Unavailable(reason.clone()))
             }
@@ -142,6 +137,18 @@ impl Signers {
                 alarm(reason, "find out which copy of the log is right (docs/operate/recovery.md)")
             }
         }
+    }
+
+    /// Raises an alarm if the signer's clock differs from the server's. If most signers say the same, they share one.
+    fn check_clock(&self, signer: SignerId) -> Next {
+        if let Some(reason) = self.0.clock.own_difference(signer) {
+            let action = "correct the server's clock (docs/operate/problems.md)";
+            let wait = Wait::new(reason).alarm(Role::Administrator, action);
+            return Next::Wait(wait.shared("the server's clock"));
+        }
+        let Some(reason) = self.0.clock.difference(signer) else { return Next::Done };
+        let action = "correct the clock that is wrong (docs/operate/problems.md)";
+        Next::Wait(Wait::new(reason).alarm(Role::Administrator, action))
     }
 
     /// Raises an alarm if somebody may have opened the bag with an offline signer's seed words, because its

@@ -1,7 +1,7 @@
 //! One connection to a signer. Many requests can be open at the same time. If an answer is lost,
 //! the caller decides whether to repeat the request.
 
-use super::Limits;
+use super::{Limits, SignerFigures};
 use std::{
     collections::HashMap,
     sync::{
@@ -43,6 +43,8 @@ pub(super) struct Link {
     shared: Arc<Shared>,
     limits: Limits,
     tasks: [AbortHandle; 2],
+    /// The figures in the signer's last status.
+    figures: Mutex<Option<SignerFigures>>,
 }
 
 struct Shared {
@@ -72,7 +74,7 @@ impl Link {
         let reader = tokio::spawn(read(Arc::clone(&shared), reading, limits)).abort_handle();
         let writer = tokio::spawn(write(Arc::clone(&shared), writing, frames, limits));
         let tasks = [reader, writer.abort_handle()];
-        Self { next: AtomicU64::new(1), outgoing, shared, limits, tasks }
+        Self { next: AtomicU64::new(1), outgoing, shared, limits, tasks, figures: Mutex::default() }
     }
 
     /// Sends an order and waits for the answer.
@@ -95,7 +97,17 @@ impl Link {
         };
         let body =
             timeout(self.limits.answer, request).await.map_err(|_late| LinkError::Late)??;
-        serde_json::from_slice(&body).map_err(|error| LinkError::Malformed(error.to_string()))
+        let reply = serde_json::from_slice(&body);
+        let reply: Reply = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
+        if let Reply::Status { version, free_bytes, .. } = &reply {
+            let figures = SignerFigures::new(version, *free_bytes);
+            *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
+        }
+        Ok(reply)
+    }
+
+    pub(super) fn figures(&self) -> Option<SignerFigures> {
+        self.figures.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// Waits until the connection has ended, and returns the reason.

@@ -1,7 +1,9 @@
 //! Connects to the signers. The server pushes the log to each of them, and sends an order only once
 //! the signer has read far enough. It compares the head that a signer reports with its own log.
 
+mod copies;
 mod error;
+mod figures;
 mod health;
 mod link;
 mod offline;
@@ -12,12 +14,15 @@ mod tls;
 mod turns;
 mod witness;
 
+pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::OrderError;
+pub use figures::{SignerFigures, TimedOrder};
 pub use health::SignerHealth;
 pub use tls::{ClientIdentity, TlsError};
 pub use turns::Turns;
 
 use self::{
+    figures::RecentOrders,
     health::Health,
     link::LinkError,
     offline::Awaited,
@@ -75,13 +80,11 @@ impl Default for Limits {
     }
 }
 
-/// Where a signer listens, and the certificate that it must present.
+/// The address of a signer. The charter has the hash of the certificate that it must present.
 pub struct SignerEndpoint {
     pub signer: SignerId,
     /// `host:port`.
     pub address: String,
-    /// PEM. The charter must contain the certificate's hash.
-    pub certificate_pem: Vec<u8>,
 }
 
 /// Connections to all configured signers. Clones share them, and they end with the last clone.
@@ -97,6 +100,7 @@ struct Inner {
     changed: Arc<watch::Sender<u64>>,
     health: Health,
     awaited: Awaited,
+    recent_orders: RecentOrders,
     /// Decides for each key which holders sign next.
     turns: Mutex<BTreeMap<KeyId, Turns>>,
     _tasks: JoinSet<()>,
@@ -110,8 +114,9 @@ impl Signers {
         identity: &ClientIdentity,
         endpoints: Vec<SignerEndpoint>,
         board: &Board,
-        limits: Limits,
+        head_signer: &Arc<dyn HeadSigner>,
     ) -> Result<Self, TlsError> {
+        let limits = Limits::default();
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = BTreeMap::new();
         let mut tasks = JoinSet::new();
@@ -119,7 +124,8 @@ impl Signers {
             let signer = endpoint.signer;
             let peer = Peer::new(identity, endpoint, Arc::clone(&changed), limits)?;
             let peer = Arc::new(peer);
-            tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), board.clone()));
+            let head_signer = Arc::clone(head_signer);
+            tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), board.clone(), head_signer));
             peers.insert(signer, peer);
         }
         Ok(Self(Arc::new(Inner {
@@ -130,6 +136,7 @@ impl Signers {
             changed,
             health: Health::default(),
             awaited: Awaited::default(),
+            recent_orders: RecentOrders::default(),
             turns: Mutex::default(),
             _tasks: tasks,
         })))
@@ -201,7 +208,10 @@ impl Signers {
                 unreachable(connection.reason_not_ready(needed))
             }
         })?;
-        let reply = link.ask(order).await.map_err(|error| match error {
+        let began = self.0.clock.now();
+        let reply = link.ask(order).await;
+        self.remember_order(signer, order, began);
+        let reply = reply.map_err(|error| match error {
             LinkError::Closed(reason) => OrderError::Lost { signer, reason },
             LinkError::Late => OrderError::Lost { signer, reason: error.to_string() },
             LinkError::Unsendable(reason) => unreachable(reason),

@@ -1,12 +1,8 @@
 //! What the server knows of one signer, and how it connects to it. The charter must name the
 //! signer's certificate.
 
-use super::{
-    ClientIdentity, Limits, SignerEndpoint, TlsError,
-    link::Link,
-    tls::{client_config, read_certificate},
-};
-use rustls::{ClientConfig, pki_types::ServerName};
+use super::{ClientIdentity, Limits, SignerEndpoint, TlsError, link::Link, tls::client_config};
+use rustls::pki_types::ServerName;
 use std::sync::Arc;
 use strongroom_domain::{Digest, SignerId, State};
 use strongroom_signer_connection::TLS_NAME;
@@ -68,8 +64,7 @@ pub(super) struct Peer {
     pub(super) connection: watch::Sender<SignerConnection>,
     pub(super) limits: Limits,
     address: String,
-    certificate: Digest,
-    tls: Arc<ClientConfig>,
+    identity: ClientIdentity,
     /// Wakes the jobs that wait for signers.
     changed: Arc<watch::Sender<u64>>,
     /// The reason why the signer seems to have another log, if it does.
@@ -83,15 +78,15 @@ impl Peer {
         changed: Arc<watch::Sender<u64>>,
         limits: Limits,
     ) -> Result<Self, TlsError> {
-        let certificate = read_certificate(&endpoint.certificate_pem)?;
+        // A key that TLS can't use must stop the server's start, and not only each connection.
+        client_config(identity, Digest::ZERO)?;
         let reason = "not tried yet".to_owned();
         Ok(Self {
             signer: endpoint.signer,
             connection: watch::Sender::new(SignerConnection::Disconnected { reason, action: None }),
             limits,
             address: endpoint.address,
-            certificate: Digest::of(&certificate),
-            tls: client_config(identity, certificate)?,
+            identity: identity.clone(),
             changed,
             other_log: watch::Sender::new(None),
         })
@@ -146,28 +141,24 @@ impl Peer {
         }
     }
 
-    /// Whether the charter enrols this signer under the configured certificate.
-    pub(super) fn enrolled(&self, state: &State) -> Result<(), String> {
+    /// Returns the SHA-256 of the certificate under which the charter enrols this signer.
+    pub(super) fn enrolled(&self, state: &State) -> Result<Digest, String> {
         let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
         let enrolment = charter.signers.get(&self.signer);
         let enrolment = enrolment.ok_or("the charter does not enrol it")?;
-        let named = enrolment.certificate().ok_or("the charter enrols it as an offline signer")?;
-        if named == self.certificate {
-            return Ok(());
-        }
-        Err(format!(
-            "the configured certificate has SHA-256 {}, the charter names {named}",
-            self.certificate
-        ))
+        enrolment
+            .certificate()
+            .ok_or_else(|| "the charter enrols it as an offline signer".to_owned())
     }
 
-    /// Connects, including the TLS handshake.
-    pub(super) async fn connect(&self) -> Result<Link, String> {
+    /// Connects to the holder of the certificate with this SHA-256, including the TLS handshake.
+    pub(super) async fn connect(&self, certificate: Digest) -> Result<Link, String> {
+        let tls = client_config(&self.identity, certificate).map_err(|error| error.to_string())?;
         let connecting = async {
             let socket = TcpStream::connect(&self.address).await?;
             socket.set_nodelay(true)?;
             let name = ServerName::try_from(TLS_NAME).map_err(std::io::Error::other)?;
-            TlsConnector::from(Arc::clone(&self.tls)).connect(name, socket).await
+            TlsConnector::from(tls).connect(name, socket).await
         };
         match timeout(self.limits.connect, connecting).await {
             Ok(Ok(stream)) => Ok(Link::open(stream, self.limits)),

@@ -2,6 +2,7 @@
 //! gets none.
 
 use super::{
+    copies::{HeadSigner, sign_head},
     link::Link,
     peer::{Peer, SignerConnection},
     witness::has_other_log,
@@ -44,13 +45,18 @@ enum SessionEnd {
 }
 
 /// Connects again whenever a session ends. Never returns.
-pub(super) async fn keep(peer: Arc<Peer>, bus: Bus, board: Board) {
+pub(super) async fn keep(
+    peer: Arc<Peer>,
+    bus: Bus,
+    board: Board,
+    head_signer: Arc<dyn HeadSigner>,
+) {
     let mut pause = peer.limits.shortest_pause;
     // Logs an outage once, not every two seconds.
     let mut last_reason = String::new();
     loop {
         let mut reached = false;
-        let Err(end) = session(&peer, &bus, &board, &mut reached).await;
+        let Err(end) = session(&peer, &bus, &board, head_signer.as_ref(), &mut reached).await;
         let reason = end.to_string();
         let signer = peer.signer;
         if reached || reason != last_reason {
@@ -93,11 +99,12 @@ async fn session(
     peer: &Peer,
     bus: &Bus,
     board: &Board,
+    head_signer: &dyn HeadSigner,
     reached: &mut bool,
 ) -> Result<Infallible, SessionEnd> {
-    bus.read(|state| peer.enrolled(state)).map_err(SessionEnd::Lost)?;
+    let certificate = bus.read(|state| peer.enrolled(state)).map_err(SessionEnd::Lost)?;
     peer.forget_other_log();
-    let link = Arc::new(peer.connect().await.map_err(SessionEnd::Lost)?);
+    let link = Arc::new(peer.connect(certificate).await.map_err(SessionEnd::Lost)?);
     let news = board.news();
     let unsent = VecDeque::new();
     let last = 0;
@@ -105,7 +112,7 @@ async fn session(
     let is_following = false;
     let conversation =
         Conversation { peer, bus, link: &link, news, unsent, last, seen_checkpoint, is_following };
-    let ended = conversation.run(board, reached).await;
+    let ended = conversation.run(board, head_signer, reached).await;
     link.close("the session is over");
     ended
 }
@@ -128,7 +135,12 @@ struct Conversation<'a> {
 }
 
 impl Conversation<'_> {
-    async fn run(mut self, board: &Board, reached: &mut bool) -> Result<Infallible, SessionEnd> {
+    async fn run(
+        mut self,
+        board: &Board,
+        head_signer: &dyn HeadSigner,
+        reached: &mut bool,
+    ) -> Result<Infallible, SessionEnd> {
         let peer = self.peer;
         let bus = self.bus;
         let link = self.link;
@@ -161,7 +173,7 @@ impl Conversation<'_> {
                         batch => batch?,
                     };
                     for part in split(&batch) {
-                        head = push(peer, link, part).await?;
+                        head = push(peer, bus, link, head_signer, part).await?;
                         self.is_following = true;
                         self.set_connection(head);
                         self.send_checkpoints(head).await?;
@@ -248,7 +260,7 @@ impl Conversation<'_> {
 /// Asks for the signer's genesis and head. Also records what time the signer's clock shows.
 async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<(Option<Digest>, Head), SessionEnd> {
     match link.ask(&Order::Status).await {
-        Ok(Reply::Status { signer, genesis, head, now }) if signer == peer.signer => {
+        Ok(Reply::Status { signer, genesis, head, now, .. }) if signer == peer.signer => {
             bus.clock().hear(signer, now);
             Ok((genesis, head))
         }
@@ -312,14 +324,21 @@ fn split(batch: &[Record]) -> Vec<&[Record]> {
     parts
 }
 
-/// Sends entries, and checks that the signer's head is the last of them afterwards.
-async fn push(peer: &Peer, link: &Link, part: &[Record]) -> Result<Head, SessionEnd> {
+/// Sends entries with the server's signature, and checks that the signer's head is the last of them afterwards.
+async fn push(
+    peer: &Peer,
+    bus: &Bus,
+    link: &Link,
+    head_signer: &dyn HeadSigner,
+    part: &[Record],
+) -> Result<Head, SessionEnd> {
     let Some(last) = part.last() else {
         return Err(SessionEnd::Lost("nothing to push".to_owned()));
     };
     let expected = Head { position: last.entry.position, leaf: last.leaf() };
     let entries = part.iter().map(entry).collect::<Result<_, _>>()?;
-    match link.ask(&Order::Extend { entries }).await {
+    let signed_head = Some(sign_head(bus, head_signer, expected).map_err(SessionEnd::Lost)?);
+    match link.ask(&Order::Extend { entries, signed_head }).await {
         Ok(Reply::Status { signer, head, .. }) if signer == peer.signer && head == expected => {
             Ok(head)
         }
@@ -377,6 +396,7 @@ fn unexpected(reply: &Reply) -> SessionEnd {
         | Reply::Cosigned { .. }
         | Reply::WitnessConflict { .. }
         | Reply::Usable
+        | Reply::Entries { .. }
         | Reply::Covered { .. }
         | Reply::EpochConfirmed { .. }
         | Reply::Spoke { .. }

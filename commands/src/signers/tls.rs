@@ -5,12 +5,15 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 use std::sync::Arc;
+use strongroom_domain::Digest;
+use strongroom_signer_connection::{accept_if, connecting};
 
 /// The certificate that signers expect from the server, and its key. No `Debug`, because the key is
 /// secret.
+#[derive(Clone)]
 pub struct ClientIdentity {
     certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
+    key: Arc<PrivateKeyDer<'static>>,
 }
 
 /// Why a certificate or key can't be used. Never contains the input.
@@ -28,29 +31,30 @@ impl ClientIdentity {
     /// Reads the PEM text of one certificate and of its private key.
     pub fn from_pem(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let key = PrivateKeyDer::from_pem_slice(key).map_err(|_quotes| TlsError::Key)?;
-        Ok(Self { certificate: read_certificate(certificate)?, key })
+        Ok(Self { certificate: read_certificate(certificate)?, key: Arc::new(key) })
     }
 
     /// Reads the DER form of one certificate and of its private key (PKCS #8).
     pub fn from_der(certificate: &[u8], key: &[u8]) -> Result<Self, TlsError> {
         let key = PrivateKeyDer::try_from(key).map_err(|_quotes| TlsError::Key)?.clone_key();
-        Ok(Self { certificate: CertificateDer::from(certificate.to_vec()), key })
+        Ok(Self { certificate: CertificateDer::from(certificate.to_vec()), key: Arc::new(key) })
     }
 }
 
 /// Reads the first certificate of a PEM text.
-pub(super) fn read_certificate(pem: &[u8]) -> Result<CertificateDer<'static>, TlsError> {
+fn read_certificate(pem: &[u8]) -> Result<CertificateDer<'static>, TlsError> {
     CertificateDer::from_pem_slice(pem).map_err(|_quotes| TlsError::Certificate)
 }
 
-/// Accepts only a peer with the pinned certificate and its private key.
+/// Accepts only a peer whose certificate has the SHA-256 `pinned`, and that has its private key.
 pub(super) fn client_config(
     identity: &ClientIdentity,
-    pinned: CertificateDer<'static>,
+    pinned: Digest,
 ) -> Result<Arc<ClientConfig>, TlsError> {
     let certificate = identity.certificate.clone();
     let key = identity.key.clone_key();
-    strongroom_signer_connection::client_config(certificate, key, pinned)
+    connecting(certificate, key, accept_if(move |shown| Digest::of(shown) == pinned))
+        .map(Arc::new)
         .map_err(|error| TlsError::Setup(error.to_string()))
 }
 

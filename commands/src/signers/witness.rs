@@ -66,6 +66,7 @@ impl SignerWitness {
             | Reply::Spoke { .. }
             | Reply::Signatures { .. }
             | Reply::Usable
+            | Reply::Entries { .. }
             | Reply::Covered { .. } => {
                 Answer::Refused("it sent a reply that doesn't fit the order".to_owned())
             }

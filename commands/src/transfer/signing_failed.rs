@@ -58,6 +58,7 @@ pub fn signer_failure(signer: SignerId, reply: Reply) -> SignerFailure {
         | Reply::Cosigned { .. }
         | Reply::WitnessConflict { .. }
         | Reply::Usable
+        | Reply::Entries { .. }
         | Reply::Covered { .. }
         | Reply::EpochConfirmed { .. }
         | Reply::Spoke { .. }

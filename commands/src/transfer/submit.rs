@@ -73,6 +73,15 @@ impl Transfers {
         attempts: &Attempts,
         rejection: &Rejection,
     ) -> Result<Next, StepError> {
+        // A node that has lost blocks rejects what spends their outputs, and the job `blocks` may not have noticed
+        // that yet. Nobody must be advised to abandon such a payment.
+        let network = attempts.request.intent.network();
+        let (node, _) = self.node(network)?;
+        let seen_height = self.tip(network)?.height;
+        if node.tip().await?.height < seen_height {
+            let reason = format!("the node of {network} is behind: it lacks block {seen_height}");
+            return Err(StepError::Unavailable(reason));
+        }
         if rejection.reason == RejectionReason::Superseded
             && let Some(wait) = self.excluded_by_others(id, attempts).await?
         {

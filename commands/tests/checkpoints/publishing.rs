@@ -195,6 +195,29 @@ async fn a_silent_witness_is_reported_until_it_is_back() {
     tokio::time::timeout(Duration::from_mins(5), reported(false)).await.unwrap();
 }
 
+/// Other outages raise an alarm only after ten minutes.
+#[tokio::test]
+async fn too_few_witnesses_soon_raise_an_alarm() {
+    let world = World::found().await;
+    let publisher =
+        world.publish(Settings { cover_timeout: Duration::from_millis(200), ..often() });
+    world.witnesses[0].set_mood(Mood::Away);
+    world.witnesses[1].set_mood(Mood::Away);
+    publisher.wait_until_covered(world.append().await, 1).await.unwrap_err();
+    let subject = ("checkpoints", "all withdrawals".to_owned());
+    let is_open = || publisher.worker.handle().alarms().contains_key(&subject);
+    assert!(!is_open());
+    let becomes = async |expected: bool| {
+        while is_open() != expected {
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::time::pause();
+    tokio::time::timeout(Duration::from_mins(2), becomes(true)).await.unwrap();
+    world.witnesses[0].set_mood(Mood::Willing);
+    tokio::time::timeout(Duration::from_mins(5), becomes(false)).await.unwrap();
+}
+
 #[tokio::test]
 async fn a_false_cosignature_does_not_count() {
     let world = World::found().await;

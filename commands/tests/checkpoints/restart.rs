@@ -24,6 +24,7 @@ async fn a_checkpoint_is_saved_before_it_is_published() {
     *world.shelf.broken.lock().unwrap() = None;
     let shown = publisher.publish(position).await.unwrap();
     assert!(shown.head.size >= position);
+    assert_eq!(publisher.health().trouble, None);
     let kept = world.shelf.kept().unwrap();
     assert!(kept.contains(&format!("\n{}\n", shown.head.size)), "{kept}");
 }

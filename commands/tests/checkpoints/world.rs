@@ -17,7 +17,7 @@ use strongroom_domain::charter::{CharterText, Enrolment, Role};
 use strongroom_domain::{
     AccountId, Actor, Bytes, ClientId, Command, LogId, Network, PersonId, SignerId, Timestamp,
 };
-use strongroom_ledger::{KeyName, LogKeys, TreeHead};
+use strongroom_ledger::{KeyName, LogKeys, LogVerifier, TreeHead};
 use strongroom_store::{AppendLog, MemoryLog};
 use tokio::sync::watch;
 use uuid::Uuid;
@@ -52,8 +52,8 @@ impl Keys {
 }
 
 impl CheckpointSigner for Keys {
-    fn sign(&self, origin: &str, head: TreeHead) -> Result<String, String> {
-        assert_eq!(origin, self.keys.origin().as_str());
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
+        assert_eq!(*log, self.keys.verifier());
         self.signed.fetch_add(1, Ordering::SeqCst);
         let now = strongroom_ledger::Timestamp::from_micros(clock().micros());
         Ok(self.keys.sign(head, now).unwrap().note().to_string())

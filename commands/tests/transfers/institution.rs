@@ -10,7 +10,7 @@ use strongroom_commands::Bus;
 use strongroom_commands::checkpoints::{
     Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Settings,
 };
-use strongroom_commands::signers::{ClientIdentity, Limits, Signers};
+use strongroom_commands::signers::{ClientIdentity, HeadSigner, Signers};
 use strongroom_commands::worker::Worker;
 use strongroom_domain::key::{Confirmed, Protocol, RoundPublished};
 use strongroom_domain::{
@@ -131,7 +131,17 @@ pub(crate) fn certificate() -> (String, String) {
 struct Nobody;
 
 impl CheckpointSigner for Nobody {
-    fn sign(&self, _: &str, _: strongroom_ledger::TreeHead) -> Result<String, String> {
+    fn sign(
+        &self,
+        _: &strongroom_ledger::LogVerifier,
+        _: strongroom_ledger::TreeHead,
+    ) -> Result<String, String> {
+        Err("nobody has the log's keys".to_owned())
+    }
+}
+
+impl HeadSigner for Nobody {
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
         Err("nobody has the log's keys".to_owned())
     }
 }
@@ -151,7 +161,8 @@ pub(crate) fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
     let (certificate, key) = certificate();
     let identity = ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
     let board = Board::new(None);
-    let signers = Signers::start(bus, &identity, Vec::new(), &board, Limits::default()).unwrap();
+    let head_signer: Arc<dyn HeadSigner> = Arc::new(Nobody);
+    let signers = Signers::start(bus, &identity, Vec::new(), &board, &head_signer).unwrap();
     let parts = CheckpointParts {
         bus: bus.clone(),
         board,

@@ -8,7 +8,11 @@ use std::{
 
 use rand::{RngCore as _, rngs::OsRng};
 use serde::Deserialize;
-use strongroom_client::approval_key::{ApprovalKey, ApprovalKeyError};
+use strongroom_api::names::Names;
+use strongroom_client::{
+    approval_key::{ApprovalKey, ApprovalKeyError},
+    read_json,
+};
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, Refusal, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
@@ -16,7 +20,10 @@ use strongroom_domain::{
     policy::{Label, Policy},
 };
 
-use crate::policy_file::{self, PolicyFileError};
+use crate::{
+    card::Card,
+    policy_file::{self, PolicyFileError},
+};
 
 /// `charter.toml`.
 #[derive(Deserialize)]
@@ -25,7 +32,7 @@ pub struct CharterSpec {
     name: Label,
     log: Option<LogId>,
     people: Vec<PersonSpec>,
-    /// Files that `strongroom-signer init` created, relative to this file.
+    /// The signers' cards, or their files `enrolment.json`, relative to this file.
     #[serde(default)]
     signers: Vec<PathBuf>,
     #[serde(default)]
@@ -60,6 +67,8 @@ struct WitnessingSpec {
 struct PersonSpec {
     /// For the founders. The log contains only the id.
     name: String,
+    /// The file that `strongroom approver new` wrote, relative to this file. It has an id, a key and an invitation.
+    card: Option<PathBuf>,
     id: Option<PersonId>,
     roles: BTreeSet<Role>,
     #[serde(default)]
@@ -78,7 +87,10 @@ struct PersonSpec {
 
 impl PersonSpec {
     /// Reads the person's key files, too. Their paths begin at `base`.
-    fn read(self, base: &Path) -> Result<Person, SpecError> {
+    fn read(mut self, base: &Path) -> Result<Person, SpecError> {
+        if let Some(path) = self.card.take() {
+            self.add_card(&base.join(path))?;
+        }
         let mut approval_keys: Vec<EnrolledKey> =
             self.approval_keys.into_iter().map(Into::into).collect();
         for directory in &self.approval_key_files {
@@ -93,6 +105,21 @@ impl PersonSpec {
             invitation: self.invitation,
             program: self.program,
         })
+    }
+
+    fn add_card(&mut self, path: &Path) -> Result<(), SpecError> {
+        let refuse = |reason: String| SpecError::Card { name: self.name.clone(), reason };
+        let card = read_json(path).map_err(|error| refuse(error.to_string()))?;
+        let Card::Approver { approver } = card else {
+            return Err(refuse("it is a signer's".to_owned()));
+        };
+        if self.id.is_some() || self.invitation.is_some() {
+            return Err(refuse("it has `id` and `invitation`, so leave these out".to_owned()));
+        }
+        self.id = Some(approver.id);
+        self.invitation = Some(approver.invitation_sha256);
+        self.approval_keys.push(KeySpec::Ed25519(approver.key.public_key));
+        Ok(())
     }
 }
 
@@ -113,12 +140,12 @@ impl From<KeySpec> for EnrolledKey {
     }
 }
 
-/// The file that `strongroom-signer init` created. An offline signer has no certificate and no
+/// A signer's public keys, as its card and its `enrolment.json` have them. An offline signer has no certificate and no
 /// witness key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct EnrolmentFile {
-    signer: SignerId,
+pub(crate) struct EnrolmentFile {
+    pub(crate) signer: SignerId,
     name: String,
     identity_key: Bytes,
     sealing_key: Bytes,
@@ -137,6 +164,8 @@ pub enum SpecError {
     DuplicateName(String),
     #[error("can't read the signer's enrolment {}: {reason}", path.display())]
     Enrolment { path: PathBuf, reason: String },
+    #[error("can't use the card of {name}: {reason}")]
+    Card { name: String, reason: String },
     #[error(transparent)]
     Key(#[from] ApprovalKeyError),
     #[error(transparent)]
@@ -160,6 +189,8 @@ pub struct CharterDraft {
     pub people: BTreeMap<String, PersonId>,
     /// Each signer's id, by the name in its enrolment.
     pub signers: BTreeMap<String, SignerId>,
+    /// The names of people with a card, which pages show.
+    pub card_names: Names,
 }
 
 impl CharterSpec {
@@ -172,9 +203,14 @@ impl CharterSpec {
     pub fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft, SpecError> {
         let mut person_ids = BTreeMap::new();
         let mut people = Vec::new();
+        let mut card_names = Names::new();
         for spec in self.people {
             let name = spec.name.clone();
+            let has_card = spec.card.is_some();
             let person = spec.read(base)?;
+            if has_card && let Ok(label) = Label::try_from(name.clone()) {
+                card_names.insert(person.id, label);
+            }
             if person_ids.insert(name.clone(), person.id).is_some() {
                 return Err(SpecError::DuplicateName(name));
             }
@@ -196,7 +232,7 @@ impl CharterSpec {
             policy: self.policy.read(base)?,
         };
         charter.check()?;
-        Ok(CharterDraft { charter, people: person_ids, signers: signer_ids })
+        Ok(CharterDraft { charter, people: person_ids, signers: signer_ids, card_names })
     }
 }
 
@@ -243,7 +279,7 @@ impl PolicySource {
 }
 
 /// Random (UUIDv4), so that the id says nothing about the person.
-fn random_person() -> PersonId {
+pub(crate) fn random_person() -> PersonId {
     let mut bytes = [0; 16];
     OsRng.fill_bytes(&mut bytes);
     PersonId(uuid::Builder::from_random_bytes(bytes).into_uuid())
@@ -252,6 +288,9 @@ fn random_person() -> PersonId {
 fn read_enrolment_file(path: &Path) -> Result<EnrolmentFile, SpecError> {
     let refuse = |reason: String| SpecError::Enrolment { path: path.to_owned(), reason };
     let bytes = std::fs::read(path).map_err(|error| refuse(error.to_string()))?;
+    if let Ok(Card::Signer { signer, .. }) = serde_json::from_slice(&bytes) {
+        return Ok(signer);
+    }
     serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))
 }
 

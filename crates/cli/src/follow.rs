@@ -51,8 +51,9 @@ const MAX_PARALLEL_ATTEMPTS: usize = 32;
 pub async fn follow(arguments: &Approve) -> Result<()> {
     outlive_terminal().context("can't ignore the end of the terminal")?;
     let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default())?;
-    let server = arguments.at.open()?;
-    let key = arguments.key.open()?;
+    let config = arguments.config.read()?;
+    let server = config.connect()?;
+    let key = config.approval_key()?;
     let own_id = server.get("/me").await?.get("person").cloned().unwrap_or_default();
     let program = ApprovingProgram {
         server,

@@ -1,9 +1,10 @@
-//! `strongroom ledger`: copies, backs up and recovers a log. It never changes an entry.
+//! `strongroom ledger`: copies, exports and recovers a log. It never changes an entry.
 
 use std::{
     fs::File,
     io::{BufWriter, IsTerminal as _},
-    path::{Path, PathBuf},
+    path::PathBuf,
+    sync::Arc,
 };
 
 use anyhow::Result;
@@ -11,29 +12,23 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use serde_json::json;
 use strongroom_client::{Say, wait_for};
-use strongroom_ledger::export::{ExportError, Writer};
-use strongroom_server::data_directory::DataDirectory;
+use strongroom_ledger::export::Writer;
+use strongroom_secrets::{act_as_owner_of, read_secret};
+use strongroom_server::{data_directory::DataDirectory, log_backend, recovery};
 use strongroom_store::{
-    ExportFile, PAGE_LIMIT, Position, RawLog, SqliteAudit, SqliteLog,
+    ExportFile, LogLocation, PAGE_LIMIT, Position, RawLog,
     copy::{check, copy},
 };
 
-use crate::{
-    log::{self, LogArguments},
-    resumption::ResumptionCommand,
-};
+use crate::{ServerConfigFile, config_file::OutputFile, log, resumption::ResumptionCommand};
 
 #[derive(Subcommand)]
 pub enum LedgerCommand {
     /// Copy a log to another backend, and verify the copy. Continues a copy that was interrupted.
     Copy(CopyLog),
-    /// Write a log to a file for `strongroom-replay`. The server can run meanwhile.
+    /// Write the server's log to a file for `strongroom-replay`. The server can run meanwhile.
     Export(Export),
-    /// Back up a log on SQLite to a file. The server can run meanwhile.
-    Backup(Backup),
-    /// Restore a log on SQLite from a backup.
-    Restore(Restore),
-    /// Add the entries that a restored log lacks, from a signer's copy.
+    /// Add the entries that the log lacks, from the signers. Stop the server first.
     Recover(Recover),
     /// Continue a log from an earlier entry, if all copies of the later ones are lost. A quorum must
     /// agree.
@@ -46,8 +41,6 @@ impl LedgerCommand {
         match self {
             Self::Copy(copy) => copy.run(say),
             Self::Export(export) => export.run(say),
-            Self::Backup(backup) => backup.run(say),
-            Self::Restore(restore) => restore.run(say),
             Self::Recover(recover) => recover.run(say),
             Self::Resumption(resumption) => resumption.run(say),
         }
@@ -55,11 +48,11 @@ impl LedgerCommand {
 }
 
 /// A counter of entries in the terminal, which disappears when it is dropped.
-struct Progress(ProgressBar);
+pub(super) struct Progress(ProgressBar);
 
 impl Progress {
     /// Shows progress on standard error, if that is a terminal.
-    fn new(action: &'static str) -> Self {
+    pub(super) fn new(action: &'static str) -> Self {
         let bar = ProgressBar::new_spinner().with_message(action);
         if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {pos} ({per_sec})") {
             bar.set_style(style);
@@ -70,7 +63,7 @@ impl Progress {
         Self(bar)
     }
 
-    fn show(&self, position: Position) {
+    pub(super) fn show(&self, position: Position) {
         self.0.set_position(position.get());
     }
 }
@@ -101,6 +94,12 @@ impl CopyLog {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let source_location = log::location(&self.from)?;
         let target_location = log::location(&self.to)?;
+        // SQLite creates files beside a log, which the server couldn't open if they were root's.
+        for location in [&target_location, &source_location] {
+            if let LogLocation::Sqlite(path) = location {
+                act_as_owner_of(&std::path::absolute(path)?.with_file_name("."))?;
+            }
+        }
         let copied = wait_for(async {
             // The source is read completely first, so that a damaged one creates no target.
             let mut source = log::audit(&source_location, self.from_password_file.as_ref()).await?;
@@ -120,12 +119,8 @@ impl CopyLog {
 
 #[derive(Args)]
 pub struct Export {
-    /// The log: a path, `sqlite:PATH`, `postgres://…` or `kurrentdb://…`. Its server can run meanwhile.
-    #[arg(long, value_name = "LOCATION")]
-    from: String,
-    /// File with the log database's password. Its mode must be 0600.
-    #[arg(long, value_name = "FILE")]
-    from_password_file: Option<PathBuf>,
+    #[command(flatten)]
+    config: ServerConfigFile,
     /// Where to write the export: a new file.
     #[arg(long, value_name = "FILE")]
     to: PathBuf,
@@ -133,19 +128,20 @@ pub struct Export {
 
 impl Export {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let location = log::location(&self.from)?;
+        let out = OutputFile::create(&self.to)?;
+        let config = self.config.read()?;
         let entries = wait_for(async {
-            let mut log = log::audit(&location, self.from_password_file.as_ref()).await?;
-            write_export(log.as_mut(), &self.to).await
+            let mut log = log::audit_configured(&config).await?;
+            write_export(log.as_mut(), out.file()).await
         })?;
+        out.finish()?;
         say.json(&json!({ "export": self.to, "entries": entries }))
     }
 }
 
-/// Writes all entries to a new file. Returns their number.
-async fn write_export(log: &mut dyn RawLog, path: &Path) -> Result<u64> {
-    let file = File::create_new(path).map_err(ExportError::Io)?;
-    let mut writer = Writer::new(BufWriter::new(&file));
+/// Writes all entries to the file. Returns their number.
+async fn write_export(log: &mut dyn RawLog, file: &File) -> Result<u64> {
+    let mut writer = Writer::new(BufWriter::new(file));
     let progress = Progress::new("exported");
     let mut after = 0;
     let mut entries = 0_u64;
@@ -160,78 +156,41 @@ async fn write_export(log: &mut dyn RawLog, path: &Path) -> Result<u64> {
         progress.show(Position::new(entries).unwrap_or(Position::LAST));
     }
     writer.finish()?;
-    file.sync_all().map_err(ExportError::Io)?;
     Ok(entries)
 }
 
-#[derive(Args)]
-pub struct Backup {
-    /// The server's data directory. The server can run meanwhile.
-    #[arg(long)]
-    data: PathBuf,
-    /// Where to write the backup: a new file.
-    #[arg(long)]
-    to: PathBuf,
-}
-
-impl Backup {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let directory = DataDirectory::open(&self.data)?;
-        let head = SqliteAudit::open_read_only(directory.log())?.backup(&self.to)?;
-        say.json(&json!({ "backup": self.to, "head": head }))
-    }
-}
-
-#[derive(Args)]
-pub struct Restore {
-    /// The backup. It isn't changed.
-    #[arg(long)]
-    from: PathBuf,
-    /// The server's data directory. It must not contain a log.
-    #[arg(long)]
-    data: PathBuf,
-}
-
-impl Restore {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let directory = DataDirectory::open(&self.data)?;
-        let head = SqliteLog::restore(&self.from, &directory.log())?;
-        say.json(&json!({
-            "restored": directory.log(),
-            "head": head,
-            "next": "entries behind this head may be missing: `strongroom ledger recover` takes \
-                     them from a signer's copy; signers and witnesses refuse the log until then",
-        }))
-    }
-}
+/// The text with which commands say what recovered entries lack.
+pub(super) const LOST_ANSWERS: &str = "answers to idempotency keys of the recovered entries: a \
+                                       repeated request of those is decided anew";
 
 #[derive(Args)]
 pub struct Recover {
-    /// The server's data directory. Stop the server first.
-    #[arg(long)]
-    data: PathBuf,
     #[command(flatten)]
-    log: LogArguments,
-    /// A signer's `log.jsonl`, or an export.
+    config: ServerConfigFile,
+    /// Read a signer's `log.jsonl` or an export instead of asking the signers. An empty log needs this.
     #[arg(long, value_name = "FILE")]
-    from: PathBuf,
+    from: Option<PathBuf>,
 }
 
 impl Recover {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let copied = wait_for(async {
-            let directory = DataDirectory::open(&self.data)?;
-            let target = self.log.open(&directory).await?;
-            let mut source = ExportFile::open(&self.from)?;
+        let config = self.config.read()?;
+        let directory = DataDirectory::open(&config.data)?;
+        let report = wait_for(async {
+            let log = log_backend::open(&config.log_location(), &config.log_options()).await?;
+            let before = log.head().position.get();
             let progress = Progress::new("recovered");
-            Ok(copy(&mut source, target.as_ref(), |position| progress.show(position)).await?)
+            let show = |position| progress.show(position);
+            if let Some(file) = &self.from {
+                copy(&mut ExportFile::open(file)?, log.as_ref(), show).await?;
+            } else {
+                let (tls, _) = directory.keys(&read_secret(&config.passphrase_file)?)?;
+                recovery::recover(&config, Arc::clone(&log), &tls, show).await?;
+            }
+            let head = log.head();
+            let recovered = head.position.get().saturating_sub(before);
+            Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_ANSWERS }))
         })?;
-        say.json(&json!({
-            "recovered": copied.entries,
-            "head": copied.head,
-            "tree": { "size": copied.tree.size, "root": copied.tree.root },
-            "lost": "answers to idempotency keys of the recovered entries: a repeated request of \
-                     those is decided anew",
-        }))
+        say.json(&report)
     }
 }

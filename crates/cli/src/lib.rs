@@ -28,9 +28,15 @@
 //! - [`policy_file`]: reads and writes policies as text.
 //! - [`rehearsal`]: tries a policy on past requests.
 
+mod backup;
+mod card;
 mod charter;
 pub mod charter_spec;
+mod check;
+mod config_file;
+mod demo;
 mod follow;
+mod identity;
 mod ledger;
 mod log;
 mod policy;
@@ -39,15 +45,16 @@ pub mod rehearsal;
 mod report;
 mod reserves;
 mod resumption;
+mod setup;
 mod token;
 
 pub use charter::{CharterCommand, Draft, FoundInstitution, Sign};
+pub use config_file::ServerConfigFile;
 pub use follow::follow;
 pub use ledger::LedgerCommand;
-pub use log::{LogArguments, StateArguments};
 pub use policy::PolicyCommand;
 pub use report::{ReportCommand, ReportExport};
-pub use reserves::{ReservesCommand, ReservesExport, ServerFiles};
+pub use reserves::{ReservesCommand, ReservesExport};
 pub use token::{TokenCommand, TokenIssue};
 
 use std::{fs, path::PathBuf};
@@ -57,7 +64,6 @@ use clap::{Args, Parser, Subcommand};
 use serde_json::json;
 use strongroom_api::{
     access::{Invitation, Program},
-    config::Config,
     names::{self, Names},
 };
 use strongroom_client::{
@@ -66,8 +72,7 @@ use strongroom_client::{
 };
 use strongroom_compliance::{ComplianceCommand, ObserveCommand};
 use strongroom_domain::Refusal;
-use strongroom_secrets::{Existing, LogOutput, read_new_passphrase, write_durably};
-use strongroom_server::data_directory::DataDirectory;
+use strongroom_secrets::{Existing, LogOutput, write_durably};
 use strongroom_store::OpenError;
 
 /// Strongroom keeps digital assets for clients, and pays out only what enough people have approved.
@@ -80,8 +85,13 @@ pub struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Create a server's data directory with its keys. Prints their public parts.
-    Init(Init),
+    /// Write a new server's configuration, charter and policy, and create its keys.
+    Setup(setup::ServerSetup),
+    /// Try everything that the server needs, and say what to do.
+    Check(check::ServerCheck),
+    /// Prepare your own computer for approving.
+    #[command(subcommand)]
+    Approver(card::ApproverCommand),
     /// Create an invitation with which a person signs in for the first time. Prints its hash, which the
     /// charter or a proposal must contain.
     Invite(Invite),
@@ -93,16 +103,23 @@ enum Command {
     /// Write, sign and record the charter, with which a log begins.
     #[command(subcommand)]
     Charter(CharterCommand),
-    /// Copy, back up and recover the log. Stop the server first, except for `backup` and `export`.
+    /// Copy, export and recover the log. Stop the server first, except for `export`.
     #[command(subcommand)]
     Ledger(LedgerCommand),
+    /// Give the server new keys or a new passphrase, such as after a break-in.
+    #[command(subcommand)]
+    Identity(identity::IdentityCommand),
+    /// Back up the log, the server's state, its keys and its configuration. The server can run meanwhile.
+    Backup(backup::BackUpServer),
+    /// Fill what is empty from a backup, and get later entries from the signers. Never overwrites anything.
+    Restore(backup::RestoreServer),
     /// Quarantine, release, enrol and retire signers.
     #[command(subcommand)]
     Signer(SignerCommand),
     /// Create, list and revoke API tokens. The server can run meanwhile.
     #[command(subcommand)]
     Token(TokenCommand),
-    /// Replace wallets, and export descriptors of multisig wallets.
+    /// Create and replace wallets, ask for payments, and export descriptors of multisig wallets.
     #[command(subcommand)]
     Wallet(WalletCommand),
     /// Show what the institution's own Lightning node can pay, and open and close its channels.
@@ -140,6 +157,8 @@ enum Command {
     Observe(ObserveCommand),
     /// Run the server until SIGTERM or SIGINT.
     Serve(Serve),
+    /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
+    Demo(demo::Demo),
 }
 
 impl Arguments {
@@ -160,7 +179,9 @@ impl Arguments {
 impl Command {
     fn run(self, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::Init(init) => init.run(say),
+            Self::Setup(setup) => setup.run(say),
+            Self::Check(check) => check.run(say),
+            Self::Approver(approver) => approver.run(say),
             Self::Invite(invite) => invite.run(say),
             Self::Names(names) => names.run(say),
             Self::Key(key) => key.run(say),
@@ -168,6 +189,12 @@ impl Command {
             Self::Ledger(ledger) => {
                 tracing();
                 ledger.run(say)
+            }
+            Self::Identity(identity) => identity.run(say),
+            Self::Backup(backup) => backup.run(say),
+            Self::Restore(restore) => {
+                tracing();
+                restore.run(say)
             }
             Self::Signer(signer) => signer.run(say),
             Self::Token(token) => token.run(say),
@@ -190,6 +217,7 @@ impl Command {
             }
             Self::Compliance(compliance) => compliance.run(say),
             Self::Observe(observe) => observe.run(),
+            Self::Demo(demo) => demo.run(),
             Self::Serve(serve) => serve.run(),
         }
     }
@@ -200,23 +228,6 @@ fn tracing() {
     let filter = tracing_subscriber::EnvFilter::new("warn");
     // Tests run several commands in one process. Only the first one can start logging.
     let _ = tracing_subscriber::fmt().with_env_filter(filter).with_writer(|| LogOutput).try_init();
-}
-
-#[derive(Args)]
-pub struct Init {
-    /// The directory to create, with mode 0700.
-    #[arg(long)]
-    pub data: PathBuf,
-    /// File with the passphrase that encrypts the server's keys. Its mode must be 0600.
-    #[arg(long)]
-    pub passphrase_file: PathBuf,
-}
-
-impl Init {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let passphrase = read_new_passphrase(&self.passphrase_file)?;
-        say.json(&DataDirectory::create(&self.data, &passphrase)?)
-    }
 }
 
 #[derive(Args)]
@@ -246,15 +257,8 @@ pub struct StoreNames {
     /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. It replaces all names, so whoever
     /// isn't in it has none any more. Delete the file afterwards.
     pub file: PathBuf,
-    /// The server's data directory. The server can run meanwhile.
-    #[arg(long)]
-    pub data: PathBuf,
-    // The names are beside the log.
     #[command(flatten)]
-    pub log: LogArguments,
-    /// File with the passphrase that encrypts the server's keys.
-    #[arg(long)]
-    pub passphrase_file: PathBuf,
+    pub config: ServerConfigFile,
 }
 
 impl StoreNames {
@@ -264,9 +268,9 @@ impl StoreNames {
         let people: Names = serde_json::from_slice(&json).map_err(|error| {
             unreadable(format!("expected a JSON object with a name for each person's id: {error}"))
         })?;
-        let directory = DataDirectory::open(&self.data)?;
+        let config = self.config.read()?;
         wait_for(async {
-            let state = self.log.state(&directory, &self.passphrase_file).await?;
+            let state = log::server_state(&config).await?;
             names::replace(&state, &people).await?;
             anyhow::Ok(())
         })?;
@@ -276,14 +280,13 @@ impl StoreNames {
 
 #[derive(Args)]
 pub struct Serve {
-    /// The configuration file (TOML).
-    #[arg(long, default_value = "strongroom.toml")]
-    pub config: PathBuf,
+    #[command(flatten)]
+    pub config: ServerConfigFile,
 }
 
 impl Serve {
     pub fn run(&self) -> Result<()> {
-        let config = Config::read(&self.config)?;
+        let config = self.config.read()?;
         config.log.init();
         // Unlike other commands, a server uses all processors.
         let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();

@@ -1,13 +1,12 @@
-//! Opens the log that a command names, and reads it while a server writes to it.
+//! Opens the log that the configuration or a command names, and reads it while a server writes to it.
 
-use std::{
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{path::PathBuf, sync::Arc};
 
 use anyhow::{Result, anyhow};
-use clap::Args;
-use strongroom_api::state::{MOVED_EXTENSION, ServerState};
+use strongroom_api::{
+    config::Config,
+    state::{MOVED_EXTENSION, ServerState},
+};
 use strongroom_client::wait_for;
 use strongroom_domain::{Recorded, State, audit::Audited};
 use strongroom_ledger::Chain;
@@ -17,67 +16,32 @@ use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, Options, PAGE_LIMIT, RawLog, RawRow,
 };
 
-// Where the log is, if it isn't in the data directory.
-#[derive(Args, Clone, Debug, Default)]
-pub struct LogArguments {
-    /// Where the log is: a path, `sqlite:PATH`, `postgres://user@host:port/database` or
-    /// `kurrentdb://host:port`. Default: in the data directory.
-    #[arg(long = "log", value_name = "LOCATION")]
-    pub location: Option<String>,
-    /// File with the log database's password. Its mode must be 0600.
-    #[arg(long = "log-password-file", value_name = "FILE")]
-    pub password_file: Option<PathBuf>,
+/// Opens the server's log for writing. Only one process can do this.
+pub(super) async fn open_configured(config: &Config) -> Result<Arc<dyn AppendLog>> {
+    // Otherwise a mistake in `data` would create an empty log.
+    DataDirectory::open(&config.data)?;
+    Ok(log_backend::open(&config.log_location(), &config.log_options()).await?)
 }
 
-impl LogArguments {
-    /// Opens the log for writing. Only one process can do this.
-    pub async fn open(&self, data: &DataDirectory) -> Result<Arc<dyn AppendLog>, OpenError> {
-        open(&self.location(data)?, self.password_file.as_ref()).await
-    }
-
-    /// Opens the log for reading. A server can write to it meanwhile.
-    pub async fn audit(&self, data: &DataDirectory) -> Result<Box<dyn RawLog>, OpenError> {
-        audit(&self.location(data)?, self.password_file.as_ref()).await
-    }
-
-    /// Opens what the log's servers remember besides it, such as API tokens. They can run meanwhile.
-    ///
-    /// Fails if the log isn't in the data directory and `--log` is missing, because this would open another state than
-    /// the servers use. There a token would seem to be revoked, and still work.
-    pub async fn state(&self, data: &DataDirectory, passphrase_file: &Path) -> Result<ServerState> {
-        let is_moved = data.state().with_extension(MOVED_EXTENSION).exists();
-        if self.location.is_none() && (is_moved || !data.log().exists()) {
-            let reason = "the log isn't in the data directory: add --log, as in strongroom.toml";
-            return Err(OpenError::Refused(reason.to_owned()).into());
-        }
-        let sealer = Arc::new(data.sealer(&read_secret(passphrase_file)?)?);
-        let options = options(self.password_file.as_ref());
-        Ok(ServerState::open(&self.location(data)?, &options, &data.state(), sealer).await?)
-    }
-
-    fn location(&self, data: &DataDirectory) -> Result<LogLocation, OpenError> {
-        self.location.as_deref().map_or_else(|| Ok(LogLocation::Sqlite(data.log())), location)
-    }
+/// Opens the server's log for reading. The server can write to it meanwhile.
+pub(super) async fn audit_configured(config: &Config) -> Result<Box<dyn RawLog>> {
+    Ok(log_backend::audit(&config.log_location(), &config.log_options()).await?)
 }
 
-// Where a log's servers keep what they remember besides it.
-#[derive(Args, Clone, Debug)]
-pub struct StateArguments {
-    /// The server's data directory. The server can run meanwhile.
-    #[arg(long)]
-    pub data: PathBuf,
-    /// File with the passphrase that encrypts the server's keys.
-    #[arg(long)]
-    pub passphrase_file: PathBuf,
-    // On PostgreSQL it is beside the log.
-    #[command(flatten)]
-    pub log: LogArguments,
-}
-
-impl StateArguments {
-    pub async fn open(&self) -> Result<ServerState> {
-        self.log.state(&DataDirectory::open(&self.data)?, &self.passphrase_file).await
+/// Opens what the log's servers remember besides it, such as API tokens. They can run meanwhile.
+///
+/// Fails if the log isn't in the data directory and the configuration doesn't say so, because this would open another
+/// state than the servers use. There a token would seem to be revoked, and still work.
+pub(super) async fn server_state(config: &Config) -> Result<ServerState> {
+    let directory = DataDirectory::open(&config.data)?;
+    let file = directory.state();
+    let is_moved = file.with_extension(MOVED_EXTENSION).exists();
+    if config.log_store.location.is_none() && (is_moved || !directory.log().exists()) {
+        let reason = "the log isn't in the data directory: set its location in [log_store]";
+        return Err(OpenError::Refused(reason.to_owned()).into());
     }
+    let sealer = Arc::new(directory.sealer(&read_secret(&config.passphrase_file)?)?);
+    Ok(ServerState::open(&config.log_location(), &config.log_options(), &file, sealer).await?)
 }
 
 /// Clap can't parse this, because it would print a wrong text, which may contain a password.
@@ -104,19 +68,17 @@ fn options(password_file: Option<&PathBuf>) -> Options {
 }
 
 /// Returns the state at the end of the log.
-pub(super) fn state(data: &Path, log: &LogArguments) -> Result<State> {
-    walk(data, log, |_, _, _| ()).map(|audited| audited.state().clone())
+pub(super) fn state(config: &Config) -> Result<State> {
+    walk(config, |_, _, _| ()).map(|audited| audited.state().clone())
 }
 
 /// Verifies the log, and calls `each` with every entry, the state before it, and who caused it.
 pub(super) fn walk(
-    data: &Path,
-    log: &LogArguments,
+    config: &Config,
     mut each: impl FnMut(&State, &Recorded, &str),
 ) -> Result<Audited> {
-    let directory = DataDirectory::open(data)?;
     wait_for(async {
-        let mut log = log.audit(&directory).await?;
+        let mut log = audit_configured(config).await?;
         let mut verified = Verified { chain: Chain::start(), audited: Audited::default() };
         let mut stored_position = 0;
         loop {

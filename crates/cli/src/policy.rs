@@ -8,7 +8,7 @@ use std::{
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
-use strongroom_client::{Say, ServerArguments, cant_read, wait_for};
+use strongroom_client::{Say, UserConfigFile, cant_read, wait_for};
 use strongroom_domain::{
     PersonId,
     charter::CharterInForce,
@@ -17,7 +17,7 @@ use strongroom_domain::{
 use uuid::Uuid;
 
 use crate::{
-    LogArguments, log,
+    ServerConfigFile, log,
     policy_file::{self, Examples, WELL_KNOWN, imitations},
     rehearsal::{Difference, Rehearsed, rehearse},
 };
@@ -62,17 +62,13 @@ fn read_text(path: &Path) -> Result<String> {
 
 #[derive(Args)]
 pub struct Show {
-    /// The server's data directory. The server can run meanwhile.
-    #[arg(long)]
-    data: PathBuf,
-    // Where the log is.
     #[command(flatten)]
-    log: LogArguments,
+    config: ServerConfigFile,
 }
 
 impl Show {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let state = log::state(&self.data, &self.log)?;
+        let state = log::state(&self.config.read()?)?;
         let policy = &state.charter.in_force()?.policy;
         say.text(&format!("# Version {} of the policy.\n", policy.version))?;
         say.text(&policy_file::write(policy)?)
@@ -83,14 +79,11 @@ impl Show {
 pub struct Lint {
     /// The policy file.
     policy: PathBuf,
-    /// The server's data directory. Its log says who belongs to which group.
-    #[arg(long, conflicts_with = "groups")]
-    data: Option<PathBuf>,
-    // Where the log is.
     #[command(flatten)]
-    log: LogArguments,
-    /// A group and its number of people, such as `treasury=3`, if you have no log. Can be repeated.
-    #[arg(long = "group", value_name = "NAME=PEOPLE", required_unless_present = "data")]
+    config: ServerConfigFile,
+    /// A group and its number of people, such as `treasury=3`. Can be repeated. Default: the groups in the server's
+    /// log.
+    #[arg(long = "group", value_name = "NAME=PEOPLE", conflicts_with = "config")]
     groups: Vec<GroupSize>,
 }
 
@@ -111,7 +104,8 @@ impl FromStr for GroupSize {
 impl Lint {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
-        let state = self.data.as_ref().map(|data| log::state(data, &self.log)).transpose()?;
+        let config = self.groups.is_empty().then(|| self.config.read()).transpose()?;
+        let state = config.as_ref().map(log::state).transpose()?;
         let charter = state.as_ref().map(|state| state.charter.in_force()).transpose()?;
         let groups = charter.map_or_else(|| invent_groups(&self.groups), CharterInForce::groups);
         let mut findings = lint(&policy, &groups);
@@ -187,12 +181,8 @@ impl Test {
 pub struct DryRun {
     /// The policy file.
     policy: PathBuf,
-    /// The server's data directory. The server can run meanwhile.
-    #[arg(long)]
-    data: PathBuf,
-    // Where the log is.
     #[command(flatten)]
-    log: LogArguments,
+    config: ServerConfigFile,
     /// Print JSON instead of text.
     #[arg(long)]
     json: bool,
@@ -203,7 +193,7 @@ impl DryRun {
         let policy = read_policy(&self.policy, 1)?;
         let mut requests = 0_u64;
         let mut differ = Vec::new();
-        let audited = log::walk(&self.data, &self.log, |before, recorded, _| {
+        let audited = log::walk(&self.config.read()?, |before, recorded, _| {
             if let Some(rehearsed) = rehearse(&policy, before, recorded) {
                 requests = requests.saturating_add(1);
                 if !rehearsed.differences.is_empty() {
@@ -250,14 +240,14 @@ pub struct Propose {
     /// The policy file.
     policy: PathBuf,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 impl Propose {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
         // Finds a mistake in the file before anything is sent.
         read_policy(&self.policy, 1)?;
-        let server_client = self.at.open()?;
+        let server_client = self.config.connect()?;
         let answer = wait_for(async {
             let in_force = server_client.get("/policy").await?;
             let version = in_force.get("version").and_then(Value::as_u64).unwrap_or_default();

@@ -10,17 +10,16 @@ use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::clock;
-use strongroom_client::{KeyArguments, Say};
+use strongroom_client::{ExtraUserConfigFile, Say};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
     Control, Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_secrets::{Existing, write_durably};
 
-use crate::{LogArguments, log::walk};
+use crate::{ServerConfigFile, config_file::check_output_folder, log::walk};
 
 #[derive(Subcommand)]
-#[expect(clippy::large_enum_variant, reason = "there is one for each start of the program")]
 pub enum ReportCommand {
     /// Check all controls, and say what is wrong with each.
     Lint {
@@ -52,14 +51,11 @@ pub struct ReportExport {
     /// The folder to create for the report.
     #[arg(long)]
     pub out: PathBuf,
-    /// The server's data directory.
-    #[arg(long)]
-    pub data: PathBuf,
     #[command(flatten)]
-    pub log: LogArguments,
-    /// Your approval key. Its signature says who had the report made.
+    pub config: ServerConfigFile,
+    // It names the approval key, whose signature says who had the report made.
     #[command(flatten)]
-    pub key: KeyArguments,
+    pub user_config: ExtraUserConfigFile,
 }
 
 impl ReportCommand {
@@ -85,12 +81,14 @@ impl ReportExport {
             return Err(not_written("the period must have begun before it ended, and be over"));
         }
         let controls = self.controls()?;
-        let key = self.key.open()?;
+        let key = self.user_config.read()?.approval_key()?;
+        let config = self.config.read()?;
+        check_output_folder(&self.out)?;
         let period = Period { from: self.from, to: self.to };
         let mut evidence = Evidence::new(period).map_err(not_written)?;
         // Reading the log can't be stopped halfway, so the first error is kept until the end.
         let mut pushed = Ok(());
-        let audited = walk(&self.data, &self.log, |_, recorded, actor| {
+        let audited = walk(&config, |_, recorded, actor| {
             if pushed.is_ok() {
                 pushed = evidence.push(recorded, actor);
             }

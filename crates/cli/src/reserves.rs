@@ -16,10 +16,11 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Subcommand};
 use indicatif::ProgressBar;
 use serde_json::json;
+use strongroom_api::config::Config;
 use strongroom_chains::wallet_lines;
-use strongroom_client::{ReservesRequest, Say, ServerArguments, cant_write, wait_for};
+use strongroom_client::{ExtraUserConfigFile, ReservesRequest, Say, cant_write, wait_for};
 use strongroom_domain::{
-    Event, LogId, Recorded, State,
+    Bytes, Event, LogId, Recorded, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
 };
 use strongroom_ledger::{
@@ -31,7 +32,11 @@ use strongroom_secrets::{Existing, make_private_folder, read_secret, write_durab
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use uuid::Uuid;
 
-use crate::{LogArguments, log::walk};
+use crate::{
+    ServerConfigFile,
+    config_file::{OutputFile, check_output_folder},
+    log::walk,
+};
 
 /// The part of an exported proof that everybody may see.
 const PUBLIC: &str = "public";
@@ -48,10 +53,7 @@ pub enum ReservesCommand {
     Request(ReservesRequest),
     /// Commit to all amounts of the open proof, so that it can be sealed without publishing totals. Run this once the
     /// wallets' keys have signed. Prints what `seal` needs.
-    Hide {
-        #[command(flatten)]
-        files: ServerFiles,
-    },
+    Hide(ServerConfigFile),
     /// Write the files of a sealed proof: the totals, the wallets, and a file for each client.
     Export(ReservesExport),
 }
@@ -68,27 +70,16 @@ pub struct ReservesExport {
     #[arg(long, value_name = "FILE")]
     pub secret: Option<PathBuf>,
     #[command(flatten)]
-    files: ServerFiles,
+    config: ServerConfigFile,
     #[command(flatten)]
-    at: ServerArguments,
-}
-
-// The log, and the server's keys, from which the secrets of proofs follow.
-#[derive(Args)]
-pub struct ServerFiles {
-    /// The server's data directory.
-    #[arg(long)]
-    data: PathBuf,
-    /// File with the passphrase of the data directory; mode 0600.
-    #[arg(long)]
-    passphrase_file: PathBuf,
-    #[command(flatten)]
-    log: LogArguments,
+    user_config: ExtraUserConfigFile,
 }
 
 /// A sealed epoch, as the log has it.
 struct SealedEpoch {
     log: LogId,
+    /// The log's Ed25519 key at that time, from which the epoch's secret follows.
+    log_key: Bytes,
     /// Of the entry that sealed it.
     position: u64,
     /// The hash of the commitments that are published instead of totals.
@@ -105,58 +96,61 @@ impl ReservesCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Request(request) => request.run(say),
-            Self::Hide { files } => files.hide(say),
+            Self::Hide(config) => hide(&config.read()?, say),
             Self::Export(export) => export.run(say),
         }
     }
 }
 
-impl ServerFiles {
-    fn keys(&self) -> Result<OpenLogKeys> {
-        let directory = DataDirectory::open(&self.data)?;
-        let (_, keys) = directory.keys(&read_secret(&self.passphrase_file)?)?;
-        Ok(keys)
-    }
+/// Opens the server's keys, from which the secrets of proofs follow.
+fn log_keys(config: &Config) -> Result<OpenLogKeys> {
+    let directory = DataDirectory::open(&config.data)?;
+    let (_, keys) = directory.keys(&read_secret(&config.passphrase_file)?)?;
+    Ok(keys)
+}
 
-    fn hide(&self, say: &mut Say<'_>) -> Result<()> {
-        let keys = self.keys()?;
-        let mut owed = EpochClaims::default();
-        let audited = walk(&self.data, &self.log, |before, recorded, _| {
-            owed.note(before, recorded);
-        })?;
-        let log = audited.state().charter.in_force()?.log;
-        let reserves = &audited.state().reserves;
-        let open = reserves.open().filter(|open| !open.trees.is_empty());
-        let (Some(open), Some((facts, claims))) = (open, owed.found()) else {
-            let reason = "no proof is open whose liabilities are committed: see \
+fn hide(config: &Config, say: &mut Say<'_>) -> Result<()> {
+    let keys = log_keys(config)?;
+    let mut owed = EpochClaims::default();
+    let audited = walk(config, |before, recorded, _| {
+        owed.note(before, recorded);
+    })?;
+    let charter = audited.state().charter.in_force()?;
+    let reserves = &audited.state().reserves;
+    let open = reserves.open().filter(|open| !open.trees.is_empty());
+    let (Some(open), Some((facts, claims))) = (open, owed.found()) else {
+        let reason = "no proof is open whose liabilities are committed: see \
                           `strongroom reserves status`";
-            return Err(not_written(reason));
-        };
-        let secret = keys.epoch_secret(log, open.number).map_err(not_written)?;
-        let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
-        let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
-        let amounts = amounts.map_err(not_written)?;
-        say.json(&json!({
-            "epoch": open.number, "without": open.unproven(),
-            "hidden": amounts.commitments.digest(),
-        }))
-    }
+        return Err(not_written(reason));
+    };
+    let secret = keys.epoch_secret(charter.log, &charter.log_key, open.number);
+    let secret = secret.map_err(not_written)?;
+    let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
+    let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
+    let amounts = amounts.map_err(not_written)?;
+    say.json(&json!({
+        "epoch": open.number, "without": open.unproven(),
+        "hidden": amounts.commitments.digest(),
+    }))
 }
 
 impl ReservesExport {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let server_client = self.at.open()?;
-        let keys = self.files.keys()?;
-        let epoch = self.find()?;
-        let secret = keys.epoch_secret(epoch.log, epoch.facts.number);
+        let server_client = self.user_config.read()?.connect()?;
+        let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
+        let config = self.config.read()?;
+        check_output_folder(&self.folder)?;
+        let keys = log_keys(&config)?;
+        let epoch = self.find(&config)?;
+        let secret = keys.epoch_secret(epoch.log, &epoch.log_key, epoch.facts.number);
         let secret = secret.map_err(not_written)?;
         // Fails early if the server is away. If totals are hidden, the entry's first event has their commitments, and nobody
         // may see the second, which is the seal. Otherwise the seal is the first event.
         let receipt =
             wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
         let clients = write_folder(&self.folder, &epoch, &secret)?;
-        if let Some(path) = &self.secret {
-            write_durably(path, format!("{}\n", Digest(secret)).as_bytes(), Existing::Keep)?;
+        if let Some(secret_file) = secret_file {
+            secret_file.write(format!("{}\n", Digest(secret)).as_bytes())?;
         }
         let public = self.folder.join(PUBLIC);
         // Written last, because a folder without the receipt isn't complete.
@@ -167,10 +161,10 @@ impl ReservesExport {
         }))
     }
 
-    fn find(&self) -> Result<SealedEpoch> {
+    fn find(&self, config: &Config) -> Result<SealedEpoch> {
         let mut owed = EpochClaims::default();
         let mut sealed_epoch = None;
-        walk(&self.files.data, &self.files.log, |before, recorded, _| {
+        walk(config, |before, recorded, _| {
             owed.note(before, recorded);
             // The seal is always the last event.
             if let Some((_, Event::Reserves(ReservesEvent::Sealed(sealed)))) =
@@ -205,6 +199,7 @@ impl SealedEpoch {
         });
         Some(Self {
             log: before.charter.in_force().ok()?.log,
+            log_key: before.charter.in_force().ok()?.log_key.clone(),
             position: recorded.head.position.get(),
             hidden,
             facts: facts.clone(),

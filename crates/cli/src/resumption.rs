@@ -10,43 +10,38 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::clock;
-use strongroom_client::{KeyArguments, Say, read_json, wait_for};
+use strongroom_client::{Say, UserConfigFile, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
-    Actor, Command, Head, PersonId,
+    Actor, Command, Head,
     charter::{LogResumed, Resumption, ResumptionSignature},
     statement,
 };
 use strongroom_secrets::{Existing, write_durably};
-use strongroom_server::data_directory::DataDirectory;
 
-use crate::LogArguments;
+use crate::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 
 #[derive(Subcommand)]
 pub enum ResumptionCommand {
-    /// Create a draft: the log continues from its present last entry.
+    /// Create a draft: the log continues from its present last entry. Stop the server first.
     Draft(Draft),
-    /// Print the text that a person signs.
+    /// Print the text that you sign.
     Show {
         /// The draft.
         draft: PathBuf,
-        /// The person's id.
-        #[arg(long)]
-        person: PersonId,
+        #[command(flatten)]
+        config: UserConfigFile,
     },
     /// Sign a draft.
     Sign(Sign),
-    /// Create the certificate from a draft and its signatures, and record it in the log.
+    /// Create the certificate from a draft and its signatures, and record it in the log. Stop the server first.
     Apply(Apply),
 }
 
 #[derive(Args)]
 pub struct Draft {
-    /// The server's data directory. Stop the server first.
-    #[arg(long)]
-    data: PathBuf,
     #[command(flatten)]
-    log: LogArguments,
+    config: ServerConfigFile,
     /// The last lost entry that is known, as signers report it.
     #[arg(long, value_name = "POSITION:LEAF")]
     abandoned: Head,
@@ -64,12 +59,8 @@ pub struct Sign {
     /// The draft.
     #[arg(long)]
     draft: PathBuf,
-    /// Your id in the charter.
-    #[arg(long)]
-    person: PersonId,
-    /// Your approval key.
     #[command(flatten)]
-    key: KeyArguments,
+    config: UserConfigFile,
     /// Where to write the signature.
     #[arg(long)]
     out: PathBuf,
@@ -77,11 +68,8 @@ pub struct Sign {
 
 #[derive(Args)]
 pub struct Apply {
-    /// The server's data directory. Stop the server first.
-    #[arg(long)]
-    data: PathBuf,
     #[command(flatten)]
-    log: LogArguments,
+    config: ServerConfigFile,
     /// The draft.
     #[arg(long)]
     draft: PathBuf,
@@ -97,8 +85,8 @@ impl ResumptionCommand {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(say),
-            Self::Show { draft, person } => {
-                say.text(&statement::resumption(&read_json(draft)?, *person))
+            Self::Show { draft, config } => {
+                say.text(&statement::resumption(&read_json(draft)?, config.read()?.person_id()?))
             }
             Self::Sign(sign) => sign.run(say),
             Self::Apply(apply) => apply.run(say),
@@ -108,9 +96,10 @@ impl ResumptionCommand {
 
 impl Draft {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let out = OutputFile::create(&self.out)?;
+        let config = self.config.read()?;
         let resumption = wait_for(async {
-            let directory = DataDirectory::open(&self.data)?;
-            let bus = Bus::open(self.log.open(&directory).await?, clock::now).await?;
+            let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
             let drafted = bus.read(|state| {
                 let charter = state.charter.in_force()?;
                 anyhow::Ok(Resumption {
@@ -122,7 +111,7 @@ impl Draft {
             })?;
             Ok(drafted)
         })?;
-        write_durably(&self.out, &serde_json::to_vec_pretty(&resumption)?, Existing::Keep)?;
+        out.write(&serde_json::to_vec_pretty(&resumption)?)?;
         say.json(&resumption)
     }
 }
@@ -130,14 +119,16 @@ impl Draft {
 impl Sign {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let resumption: Resumption = read_json(&self.draft)?;
-        let key = self.key.open()?;
+        let config = self.config.read()?;
+        let person = config.person_id()?;
+        let key = config.approval_key()?;
         let signed = ResumptionSignature {
-            person: self.person,
+            person,
             key: key.public().public().clone(),
-            signature: key.sign(&statement::resumption(&resumption, self.person))?,
+            signature: key.sign(&statement::resumption(&resumption, person))?,
         };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signed)?, Existing::Keep)?;
-        say.text(&statement::resumption(&resumption, self.person))
+        say.text(&statement::resumption(&resumption, person))
     }
 }
 
@@ -149,15 +140,15 @@ impl Apply {
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<_>>()?;
         let certificate = LogResumed { resumption, signatures };
+        let out = OutputFile::create(&self.out)?;
+        let config = self.config.read()?;
         let position = wait_for(async {
-            let directory = DataDirectory::open(&self.data)?;
-            let bus = Bus::open(self.log.open(&directory).await?, clock::now).await?;
+            let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
             bus.read(|state| {
                 let charter = state.charter.in_force()?;
                 certificate.check(charter, state.head)
             })?;
-            let json = serde_json::to_vec_pretty(&certificate)?;
-            write_durably(&self.out, &json, Existing::Keep)?;
+            out.write(&serde_json::to_vec_pretty(&certificate)?)?;
             let command = Command::ResumeLog(certificate.clone());
             Ok(bus.execute(Request::new(command, Actor::Founders)).await?.position)
         })?;

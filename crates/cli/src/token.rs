@@ -8,8 +8,9 @@ use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
-    access::{Bounds, Grant, Tokens, network, role_of},
+    access::{Bounds, Grant, TokenId, Tokens, network, role_of},
     clock,
+    config::Config,
 };
 use strongroom_client::{Say, wait_for};
 use strongroom_domain::{
@@ -17,11 +18,13 @@ use strongroom_domain::{
     charter::{Charter, Role},
 };
 use strongroom_ledger::{EntryRef, leaf_hash};
-use strongroom_secrets::{Existing, write_durably};
-use strongroom_server::data_directory::DataDirectory;
 use strongroom_store::RawRow;
 
-use crate::StateArguments;
+use crate::{
+    ServerConfigFile,
+    config_file::OutputFile,
+    log::{audit_configured, server_state},
+};
 
 /// How many entries of the log are read at once.
 const PAGE_ROWS: usize = 1_000;
@@ -33,18 +36,18 @@ pub enum TokenCommand {
     /// Revoke a token. All servers of the log refuse it at once.
     Revoke {
         #[command(flatten)]
-        place: StateArguments,
+        config: ServerConfigFile,
         /// The token's id: the part between the underscores.
         token: String,
     },
     /// List all tokens, without their secrets.
-    List(StateArguments),
+    List(ServerConfigFile),
 }
 
 #[derive(Args)]
 pub struct TokenIssue {
     #[command(flatten)]
-    pub place: StateArguments,
+    pub config: ServerConfigFile,
     /// The person's id in the charter.
     #[arg(long)]
     pub person: PersonId,
@@ -70,43 +73,43 @@ fn parse_role(text: &str) -> Result<Role, String> {
 
 impl TokenCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        wait_for(async {
-            match self {
-                Self::Issue(issue) => issue.run(say).await,
-                Self::Revoke { place, token } => {
-                    Tokens(place.open().await?).revoke(token, clock::now()).await?;
-                    say.json(&json!({ "revoked": token }))
-                }
-                Self::List(place) => say.json(&Tokens(place.open().await?).list().await?),
+        match self {
+            Self::Issue(issue) => {
+                let out = OutputFile::create(&issue.out)?;
+                wait_for(issue.run(&issue.config.read()?, out, say))
             }
-        })
+            Self::Revoke { config, token } => {
+                let config = config.read()?;
+                wait_for(async {
+                    Tokens(server_state(&config).await?).revoke(token, clock::now()).await?;
+                    say.json(&json!({ "revoked": token }))
+                })
+            }
+            Self::List(config) => {
+                let config = config.read()?;
+                wait_for(async { say.json(&Tokens(server_state(&config).await?).list().await?) })
+            }
+        }
     }
 }
 
 impl TokenIssue {
-    async fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    async fn run(&self, config: &Config, out: OutputFile, say: &mut Say<'_>) -> Result<()> {
         let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
-        self.check_roles(&roles).await?;
-        let tokens = Tokens(self.place.open().await?);
+        self.check_roles(config, &roles).await?;
+        let tokens = Tokens(server_state(config).await?);
         let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
         let clients = (!clients.is_empty()).then_some(clients);
         let bounds = Bounds { clients, networks: self.networks.clone() };
         let grant = Grant { person: self.person, roles: roles.clone(), bounds };
-        // After a crash before the file is written, the token is valid, but nobody has it. The list of tokens shows it.
-        let (text, id) = tokens.issue(grant, clock::now()).await?;
-        let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
-        if let Err(error) = write_durably(&self.out, line.as_bytes(), Existing::Keep) {
-            // Nobody has the token, so it must not stay valid.
-            tokens.revoke(id.as_str(), clock::now()).await?;
-            return Err(error.into());
-        }
+        let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
         say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles }))
     }
 
     /// The server checks the roles at each request. Checking them here tells the operator early.
-    async fn check_roles(&self, roles: &BTreeSet<Role>) -> Result<()> {
+    async fn check_roles(&self, config: &Config, roles: &BTreeSet<Role>) -> Result<()> {
         let person = self.person;
-        let charter = self.charter().await?;
+        let charter = Self::charter(config).await?;
         let charter_in_force = charter.in_force()?;
         let machine = charter_in_force.machines.get(&person).map(|machine| &machine.roles);
         let charter_roles =
@@ -128,8 +131,8 @@ impl TokenIssue {
         Err(Refusal::new(Rule::RoleMissing, reason).into())
     }
 
-    async fn charter(&self) -> Result<Charter> {
-        let mut log = self.place.log.audit(&DataDirectory::open(&self.place.data)?).await?;
+    async fn charter(config: &Config) -> Result<Charter> {
+        let mut log = audit_configured(config).await?;
         let mut charter = Charter::default();
         let mut position = 0;
         loop {
@@ -147,8 +150,54 @@ impl TokenIssue {
     }
 }
 
+/// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The
+/// list of tokens shows it.
+async fn hand_out(
+    tokens: &Tokens,
+    grant: Grant,
+    write: impl FnOnce(&[u8]) -> Result<()>,
+) -> Result<TokenId> {
+    let (text, id) = tokens.issue(grant, clock::now()).await?;
+    let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
+    if let Err(error) = write(line.as_bytes()) {
+        // Nobody has the token, so it must not stay valid.
+        tokens.revoke(id.as_str(), clock::now()).await?;
+        return Err(error);
+    }
+    Ok(id)
+}
+
 /// Returns `None` if another build wrote the entry. It is skipped, because the server checks the roles anyway.
 fn read_entry(row: &RawRow) -> Option<Recorded> {
     let entry = EntryRef::parse(&row.entry).ok()?;
     Recorded::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use anyhow::anyhow;
+    use strongroom_api::state::ServerState;
+    use strongroom_secrets::{Sealer, Secret};
+    use strongroom_store::{LogLocation, Options};
+
+    use super::*;
+    use crate::charter_spec::random_person;
+
+    #[tokio::test]
+    async fn a_token_that_cannot_be_written_is_revoked() {
+        let folder = tempfile::tempdir().unwrap();
+        let sealer = Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
+        let log = LogLocation::Sqlite(folder.path().join("log.db"));
+        let file = folder.path().join("state.db");
+        let state = ServerState::open(&log, &Options::default(), &file, Arc::new(sealer)).await;
+        let tokens = Tokens(state.unwrap());
+        let roles = BTreeSet::from([Role::Auditor]);
+        let grant = Grant { person: random_person(), roles, bounds: Bounds::default() };
+        assert!(hand_out(&tokens, grant, |_| Err(anyhow!("the disk is full"))).await.is_err());
+        let listed = tokens.list().await.unwrap();
+        assert_eq!(listed.len(), 1);
+        assert!(listed[0].record.revoked_at.is_some());
+    }
 }

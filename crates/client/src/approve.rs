@@ -9,7 +9,7 @@ use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
 
-use crate::{KeyArguments, OpenApprovalKey, Say, ServerArguments, ServerClient, wait_for};
+use crate::{OpenApprovalKey, Say, ServerClient, UserConfigFile, wait_for};
 
 #[derive(Args)]
 pub struct Approve {
@@ -17,10 +17,7 @@ pub struct Approve {
     #[arg(required_unless_present = "follow")]
     pub proposal: Option<ProposalId>,
     #[command(flatten)]
-    pub at: ServerArguments,
-    /// Your approval key.
-    #[command(flatten)]
-    pub key: KeyArguments,
+    pub config: UserConfigFile,
     /// Decline instead of approving.
     #[arg(long)]
     pub decline: bool,
@@ -44,7 +41,8 @@ impl Approve {
 
     /// Answers one proposal. `--follow` is in `strongroom_cli`, because it reads orders with the API's types.
     pub async fn answer(&self, say: &mut Say<'_>) -> Result<()> {
-        let server = self.at.open()?;
+        let config = self.config.read()?;
+        let server = config.connect()?;
         let proposal = self.proposal.context("the proposal's id is missing")?;
         let answer = if self.decline { Answer::Decline } else { Answer::Approve };
         let statement = CheckedStatement::read(&server, proposal, answer).await?;
@@ -57,7 +55,7 @@ impl Approve {
                 bail!("not signed: expected the word `{}`", word(answer));
             }
         }
-        say.json(&statement.send_signed(&server, &self.key.open()?).await?)
+        say.json(&statement.send_signed(&server, &config.approval_key()?).await?)
     }
 }
 

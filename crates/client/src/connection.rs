@@ -1,24 +1,12 @@
 //! Sends requests to a running server. A request is never repeated by itself, because it may have taken
 //! effect.
 
-use std::{error::Error, path::PathBuf, time::Duration};
+use std::{error::Error, time::Duration};
 
 use anyhow::{Result, anyhow};
-use clap::Args;
 use serde_json::Value;
-use strongroom_secrets::{SecretText, read_secret_text};
+use strongroom_secrets::SecretText;
 use uuid::Uuid;
-
-// The server, and the token that identifies the caller.
-#[derive(Args)]
-pub struct ServerArguments {
-    /// The server's URL.
-    #[arg(long, default_value = "http://127.0.0.1:3008")]
-    pub server: String,
-    /// File with your API token. Its mode must be 0600.
-    #[arg(long)]
-    pub token_file: PathBuf,
-}
 
 pub struct ServerClient {
     client: reqwest::Client,
@@ -51,16 +39,13 @@ pub async fn read_body(
     Ok(Some(body))
 }
 
-impl ServerArguments {
-    pub fn open(&self) -> Result<ServerClient> {
-        let token = read_secret_text(&self.token_file)?;
-        let server = self.server.trim_end_matches('/').to_owned();
-        let client = direct_client(Duration::from_mins(1))?;
-        Ok(ServerClient { client, server, token })
-    }
-}
-
 impl ServerClient {
+    pub fn new(url: &str, token: SecretText) -> Result<Self> {
+        let server = url.trim_end_matches('/').to_owned();
+        let client = direct_client(Duration::from_mins(1))?;
+        Ok(Self { client, server, token })
+    }
+
     /// `path` begins after `/api/v1`.
     pub async fn get(&self, path: &str) -> Result<Value> {
         self.send(self.client.get(format!("{}/api/v1{path}", self.server))).await

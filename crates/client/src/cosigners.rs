@@ -14,7 +14,7 @@ use strongroom_domain::{KeyId, TransferId, WalletId};
 use strongroom_secrets::terminal_size;
 use strongroom_signer_connection::codes::{Content, check_size, show, until_enter};
 
-use crate::{Say, ServerArguments, cant_read, cant_write, read_json, visit::scan, wait_for};
+use crate::{Say, UserConfigFile, cant_read, cant_write, read_json, visit::scan, wait_for};
 
 #[derive(Subcommand)]
 pub enum KeyProofCommand {
@@ -31,7 +31,7 @@ pub struct ProofExport {
     /// Where to write the text: a new file. Default: the text is printed.
     pub file: Option<PathBuf>,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -41,7 +41,7 @@ pub struct ProofImport {
     /// The file that `strongroom-signer offline prove` wrote.
     pub part: PathBuf,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -49,7 +49,7 @@ pub struct WalletDescriptor {
     /// The wallet's id.
     pub wallet: WalletId,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 impl KeyProofCommand {
@@ -63,7 +63,7 @@ impl KeyProofCommand {
 
 impl ProofExport {
     async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
-        let mut response = self.at.open()?.get(&format!("/keys/{}/proof", self.key)).await?;
+        let mut response = self.config.connect()?.get(&format!("/keys/{}/proof", self.key)).await?;
         let Some(path) = &self.file else { return say.json(&response) };
         let text = text_field(&response, "statement")?;
         let file = fs::OpenOptions::new().write(true).create_new(true).open(path);
@@ -80,7 +80,7 @@ impl ProofImport {
     async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
         let part: Value = read_json(&self.part)?;
         let path = format!("/keys/{}/proof", self.key);
-        say.json(&self.at.open()?.post(&path, &part).await?)
+        say.json(&self.config.connect()?.post(&path, &part).await?)
     }
 }
 
@@ -88,7 +88,7 @@ impl WalletDescriptor {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         wait_for(async {
             let response =
-                self.at.open()?.get(&format!("/wallets/{}/descriptor", self.wallet)).await?;
+                self.config.connect()?.get(&format!("/wallets/{}/descriptor", self.wallet)).await?;
             say.json(&response)
         })
     }
@@ -116,7 +116,7 @@ pub struct PsbtExport {
     #[arg(long, conflicts_with = "file")]
     pub qr: bool,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -127,7 +127,7 @@ pub struct PsbtImport {
     /// `zbarcam --raw` or a hand scanner writes to standard input.
     pub file: Option<PathBuf>,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 impl PsbtCommand {
@@ -145,7 +145,7 @@ impl PsbtExport {
             check_size(Content::Psbt, terminal_size())?;
         }
         let path = format!("/transactions/{}/psbt", self.transfer);
-        let mut response = wait_for(async { self.at.open()?.get(&path).await })?;
+        let mut response = wait_for(async { self.config.connect()?.get(&path).await })?;
         let decode_psbt = || {
             let psbt = STANDARD.decode(text_field(&response, "psbt")?);
             psbt.map_err(|error| anyhow!("the server's PSBT is not in base64: {error}"))
@@ -172,7 +172,7 @@ impl PsbtImport {
         };
         let path = format!("/transactions/{}/psbt", self.transfer);
         let body = json!({ "psbt": psbt });
-        say.json(&wait_for(async { self.at.open()?.post(&path, &body).await })?)
+        say.json(&wait_for(async { self.config.connect()?.post(&path, &body).await })?)
     }
 }
 

@@ -8,7 +8,7 @@ use strongroom_domain::{
     policy::{Label, LabelError},
 };
 
-use crate::{Say, ServerArguments, wait_for};
+use crate::{Say, UserConfigFile, wait_for};
 
 #[derive(Args)]
 pub struct LabelCommand {
@@ -21,7 +21,7 @@ pub struct LabelCommand {
     #[arg(long)]
     pub propose: bool,
     #[command(flatten)]
-    server: ServerArguments,
+    config: UserConfigFile,
 }
 
 pub fn parse_label(text: &str) -> Result<Label, LabelError> {
@@ -34,7 +34,7 @@ impl LabelCommand {
     }
 
     async fn send(&self) -> Result<Value> {
-        let server_client = self.server.open()?;
+        let server_client = self.config.connect()?;
         let label = json!({ "labelled": self.labelled, "label": self.label });
         if self.propose {
             server_client.post("/proposals", &json!({ "subject": { "rename": label } })).await

@@ -18,9 +18,9 @@
 //!
 //! # Where to start
 //!
-//! - [`ServerArguments`] and [`ServerClient`]: send requests.
+//! - [`ServerClient`]: sends requests.
 //! - [`Approve`]: shows a statement, and signs exactly this text.
-//! - [`KeyArguments`]: opens a key in a file ([`approval_key`]) or in a PKCS#11 token ([`token_key`]).
+//! - [`UserConfig`]: names the server, and a key in a file ([`approval_key`]) or in a PKCS#11 token ([`token_key`]).
 //! - [`LabelCommand`]: the shortest command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
 
 pub mod approval_key;
@@ -30,28 +30,32 @@ mod cosigners;
 mod key;
 mod label;
 mod lightning;
+mod new_wallet;
 mod price;
 mod price_feed;
 mod reserves;
 mod shares;
 mod terminal;
 pub mod token_key;
+mod user_config;
 mod visit;
 mod wallet;
 
 pub use approve::{Approve, CheckedStatement};
-pub use connection::{ServerArguments, ServerClient, direct_client, read_body};
+pub use connection::{ServerClient, direct_client, read_body};
 pub use cosigners::{
     KeyProofCommand, ProofExport, ProofImport, PsbtCommand, PsbtExport, PsbtImport,
     WalletDescriptor,
 };
-pub use key::{KeyArguments, KeyCommand, KeyNew, OpenApprovalKey};
+pub use key::{KeyCommand, KeyNew, OpenApprovalKey};
 pub use label::{LabelCommand, parse_label};
 pub use lightning::LightningCommand;
+pub use new_wallet::{WalletNew, WalletPay};
 pub use price::{DifferenceCommand, PriceCommand, PriceSign};
 pub use price_feed::PriceFollow;
 pub use reserves::ReservesRequest;
 pub use shares::{KeyAdd, KeyRefresh, KeyReplace, SignerCommand};
 pub use terminal::{Say, cant_read, cant_write, read_file, read_json, wait_for};
+pub use user_config::{ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile};
 pub use visit::{VisitCommand, VisitExport};
 pub use wallet::{RotateAll, WalletCommand, WalletRotate};

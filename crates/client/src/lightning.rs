@@ -5,7 +5,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Amount, WalletId};
 
-use crate::{Say, ServerArguments, wait_for};
+use crate::{Say, UserConfigFile, wait_for};
 
 /// Amounts are in satoshis.
 #[derive(Subcommand)]
@@ -55,7 +55,7 @@ pub struct NodeWallet {
     /// The id of the Lightning wallet.
     pub wallet: WalletId,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 impl LightningCommand {
@@ -67,12 +67,12 @@ impl LightningCommand {
         // The server opens a channel if there is an amount, and closes one if there is none.
         let (node, peer_or_channel, amount, fee_cap) = match self {
             Self::Status(node) => {
-                return node.at.open()?.get(&format!("/wallets/{}/node", node.wallet)).await;
+                return node.config.connect()?.get(&format!("/wallets/{}/node", node.wallet)).await;
             }
             Self::Open { node, peer, amount, fee_cap } => (node, peer, *amount, fee_cap),
             Self::Close { node, channel, fee_cap } => (node, channel, Amount::ZERO, fee_cap),
             Self::Return { node, account, to, amount, fee_cap } => {
-                let server = node.at.open()?;
+                let server = node.config.connect()?;
                 let account_details = server.get(&format!("/accounts/{account}")).await?;
                 let request = json!({
                     "account": account, "wallet": node.wallet,
@@ -83,6 +83,6 @@ impl LightningCommand {
             }
         };
         let request = json!({ "with": peer_or_channel, "amount": amount, "fee_cap": fee_cap });
-        node.at.open()?.post(&format!("/wallets/{}/channels", node.wallet), &request).await
+        node.config.connect()?.post(&format!("/wallets/{}/channels", node.wallet), &request).await
     }
 }

@@ -12,7 +12,7 @@ use strongroom_domain::{
     statement,
 };
 
-use crate::{KeyArguments, OpenApprovalKey, PriceFollow, Say, ServerArguments, shares::post};
+use crate::{OpenApprovalKey, PriceFollow, Say, UserConfigFile, shares::post};
 
 #[derive(Subcommand)]
 pub enum PriceCommand {
@@ -36,9 +36,9 @@ pub struct PriceSign {
     /// When this was the price. Default: now.
     #[arg(long)]
     pub at: Option<Timestamp>,
-    /// The price source's key (Ed25519). The policy contains its public key.
+    // It names the price source's key (Ed25519). The policy contains its public key.
     #[command(flatten)]
-    pub key: KeyArguments,
+    pub config: UserConfigFile,
 }
 
 fn label(text: &str) -> Result<Label, LabelError> {
@@ -62,7 +62,7 @@ impl PriceSign {
             minor_units: self.minor_units,
             at: self.at.unwrap_or_else(|| SystemTime::now().into()),
         };
-        say.text(&signed_line(quote, &self.key.open()?)?)
+        say.text(&signed_line(quote, &self.config.read()?.approval_key()?)?)
     }
 }
 
@@ -84,16 +84,15 @@ pub enum DifferenceCommand {
         /// How much of it, in the asset's smallest unit.
         #[arg(long)]
         amount: Amount,
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
 }
 
 impl DifferenceCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let Self::Credit { difference, amount, at } = self;
+        let Self::Credit { difference, amount, config } = self;
         let credit = json!({ "difference": difference, "amount": amount });
-        post(at, "/proposals", &json!({ "subject": { "credit-difference": credit } }), say)
+        post(config, "/proposals", &json!({ "subject": { "credit-difference": credit } }), say)
     }
 }

@@ -23,7 +23,7 @@ use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
-    KeyArguments, OpenApprovalKey, cant_read, cant_write, direct_client, price::signed_line,
+    ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, direct_client, price::signed_line,
     read_body, read_file, wait_for,
 };
 
@@ -42,9 +42,9 @@ pub struct PriceFollow {
     /// The configuration file (TOML): see docs/operate/prices.md.
     #[arg(long, default_value = "prices.toml")]
     pub config: PathBuf,
-    /// The price source's key (Ed25519). The policy contains its public key.
+    // It names the price source's key (Ed25519). The policy contains its public key.
     #[command(flatten)]
-    pub key: KeyArguments,
+    pub user_config: ExtraUserConfigFile,
 }
 
 /// The configuration file. Its paths are relative to its folder.
@@ -93,7 +93,7 @@ impl PriceFollow {
     /// Returns only if it can't start. Later errors are logged, and tried again.
     pub(super) fn run(&self) -> Result<()> {
         let mut feed = PriceFeed::open(&self.config)?;
-        let key = self.key.open()?;
+        let key = self.user_config.read()?.approval_key()?;
         outlive_terminal().context("can't ignore the end of the terminal")?;
         wait_for(async {
             let mut rounds = interval(feed.period);

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::Digest;
 
-use crate::{Say, ServerArguments, shares::post, wait_for};
+use crate::{Say, UserConfigFile, shares::post, wait_for};
 
 #[derive(Subcommand)]
 pub enum ReservesRequest {
@@ -13,12 +13,12 @@ pub enum ReservesRequest {
     /// both, and the wallets' keys sign.
     Open {
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Show all proofs, and what the open one waits for.
     Status {
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Close a proof, so that its totals can be published.
     Seal {
@@ -31,7 +31,7 @@ pub enum ReservesRequest {
         #[arg(long, value_name = "HASH")]
         hidden: Option<Digest>,
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Give a proof up.
     Abort {
@@ -41,7 +41,7 @@ pub enum ReservesRequest {
         #[arg(long)]
         reason: String,
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Record what came of a sealed proof.
     Remark {
@@ -54,28 +54,28 @@ pub enum ReservesRequest {
         #[arg(long)]
         reason: String,
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
 }
 
 impl ReservesRequest {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::Open { at } => {
-                post(at, "/proposals", &json!({ "subject": { "prove-reserves": {} } }), say)
+            Self::Open { config } => {
+                post(config, "/proposals", &json!({ "subject": { "prove-reserves": {} } }), say)
             }
-            Self::Status { at } => say.json(&wait_for(at.open()?.get("/reserves"))?),
-            Self::Seal { epoch, without, hidden, at } => {
+            Self::Status { config } => say.json(&wait_for(config.connect()?.get("/reserves"))?),
+            Self::Seal { epoch, without, hidden, config } => {
                 let request = json!({ "epoch": epoch, "unproven": without, "hidden": hidden });
-                post(at, "/reserves/seal", &request, say)
+                post(config, "/reserves/seal", &request, say)
             }
-            Self::Abort { epoch, reason, at } => {
+            Self::Abort { epoch, reason, config } => {
                 let request = json!({ "epoch": epoch, "reason": reason });
-                post(at, "/reserves/abort", &request, say)
+                post(config, "/reserves/abort", &request, say)
             }
-            Self::Remark { epoch, remark, reason, at } => {
+            Self::Remark { epoch, remark, reason, config } => {
                 let request = json!({ "epoch": epoch, "remark": remark, "reason": reason });
-                post(at, "/reserves/remarks", &request, say)
+                post(config, "/reserves/remarks", &request, say)
             }
         }
     }

@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{KeyId, SignerId};
 
-use crate::{Say, ServerArguments, cant_read, wait_for};
+use crate::{Say, UserConfigFile, cant_read, wait_for};
 
 #[derive(Args)]
 pub struct KeyRefresh {
@@ -20,7 +20,7 @@ pub struct KeyRefresh {
     #[arg(long = "without", value_name = "SIGNER")]
     pub without: Vec<SignerId>,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -39,7 +39,7 @@ pub struct KeyReplace {
     #[arg(long)]
     pub restore: bool,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -50,7 +50,7 @@ pub struct KeyAdd {
     #[arg(long)]
     pub signer: SignerId,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Subcommand)]
@@ -62,52 +62,48 @@ pub enum SignerCommand {
         /// The reason. Don't name people: nobody can delete it from the log.
         #[arg(long)]
         reason: String,
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Propose to release a quarantined signer.
     Release {
         /// The signer's id.
         signer: SignerId,
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Propose a new signer.
     Enrol {
-        /// The file `enrolment.json` that `strongroom-signer init` created.
+        /// The signer's card, or the enrolment that a signer without a network shows.
         enrolment: PathBuf,
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
     /// Propose to retire a signer that holds no keys.
     Retire {
         /// The signer's id.
         signer: SignerId,
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
 }
 
 impl KeyRefresh {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        post(&self.at, &changes(self.key), &json!({"dropped": self.without}), say)
+        post(&self.config, &changes(self.key), &json!({"dropped": self.without}), say)
     }
 }
 
 impl KeyReplace {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let body = json!({"dropped": [self.old], "joining": self.new, "restore": self.restore});
-        post(&self.at, &changes(self.key), &body, say)
+        post(&self.config, &changes(self.key), &body, say)
     }
 }
 
 impl KeyAdd {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        post(&self.at, &changes(self.key), &json!({"joining": self.signer}), say)
+        post(&self.config, &changes(self.key), &json!({"joining": self.signer}), say)
     }
 }
 
@@ -118,23 +114,26 @@ fn changes(key: KeyId) -> String {
 impl SignerCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::Quarantine { signer, reason, at } => {
+            Self::Quarantine { signer, reason, config } => {
                 let body = json!({"reason": reason});
-                post(at, &format!("/signers/{signer}/quarantine"), &body, say)
+                post(config, &format!("/signers/{signer}/quarantine"), &body, say)
             }
-            Self::Release { signer, at } => {
+            Self::Release { signer, config } => {
                 let release = json!({"subject": {"release-signer": {"signer": signer}}});
-                post(at, "/proposals", &release, say)
+                post(config, "/proposals", &release, say)
             }
-            Self::Retire { signer, at } => {
+            Self::Retire { signer, config } => {
                 let retire = json!({"subject": {"signers": {"retire": {"signer": signer}}}});
-                post(at, "/proposals", &retire, say)
+                post(config, "/proposals", &retire, say)
             }
-            Self::Enrol { enrolment, at } => {
+            Self::Enrol { enrolment, config } => {
                 let wrong = |reason: String| cant_read(enrolment, reason);
                 let text = std::fs::read(enrolment).map_err(|error| wrong(error.to_string()))?;
                 let fields: Value =
                     serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+                // A card has the enrolment under `signer`, where an enrolment has its id.
+                let fields =
+                    fields.get("signer").filter(|inner| inner.is_object()).unwrap_or(&fields);
                 let field = |name: &str| {
                     let missing = || wrong(format!("`{name}` is missing"));
                     fields.get(name).cloned().ok_or_else(missing)
@@ -149,7 +148,7 @@ impl SignerCommand {
                     "witness_key": connected("witness_key"),
                     "label": field("name")?,
                 });
-                post(at, "/proposals", &json!({"subject": {"signers": {"enrol": enrol}}}), say)
+                post(config, "/proposals", &json!({"subject": {"signers": {"enrol": enrol}}}), say)
             }
         }
     }
@@ -157,11 +156,11 @@ impl SignerCommand {
 
 /// Sends a request, and prints the answer.
 pub(crate) fn post(
-    at: &ServerArguments,
+    config: &UserConfigFile,
     path: &str,
     body: &Value,
     say: &mut Say<'_>,
 ) -> Result<()> {
-    let server_client = at.open()?;
+    let server_client = config.connect()?;
     say.json(&wait_for(server_client.post(path, body))?)
 }

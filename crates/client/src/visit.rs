@@ -24,7 +24,7 @@ use strongroom_signer_connection::{
     codes::{Content, Scan, check_size, show, until_enter},
 };
 
-use crate::{Say, ServerArguments, ServerClient, cant_write, wait_for};
+use crate::{Say, ServerClient, UserConfigFile, cant_write, wait_for};
 
 /// A line on the medium ends once it has this many entries or bytes. A signer reads lines of up to 16 MiB.
 const MAX_BATCH_ENTRIES: usize = 512;
@@ -41,9 +41,8 @@ pub enum VisitCommand {
     /// Send an offline signer's answers to the server. Scan its QR codes with a hand scanner, or pipe
     /// `zbarcam --raw` into this command.
     Import {
-        // The server, and the token that identifies the caller.
         #[command(flatten)]
-        at: ServerArguments,
+        config: UserConfigFile,
     },
 }
 
@@ -61,16 +60,16 @@ pub struct VisitExport {
     #[arg(long)]
     pub after: Option<u64>,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 impl VisitCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Export(export) => export.run(say),
-            Self::Import { at } => {
+            Self::Import { config } => {
                 let visited: Value = serde_json::from_slice(&scan(Content::Ours)?)?;
-                say.json(&wait_for(async { at.open()?.post("/visits", &visited).await })?)
+                say.json(&wait_for(async { config.connect()?.post("/visits", &visited).await })?)
             }
         }
     }
@@ -117,7 +116,7 @@ impl VisitExport {
 
     /// Returns the number of entries.
     async fn write(&self, path: &Path, out: &mut impl Write) -> Result<u64> {
-        let server_client = self.at.open()?;
+        let server_client = self.config.connect()?;
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
         let path_and_query = format!("/signers/{}/visit?small={}{after}", self.signer, self.qr);
         let response = server_client.get(&path_and_query).await?;
@@ -220,7 +219,11 @@ impl<W: Write> Medium<W> {
     fn write_entries(&mut self) -> io::Result<()> {
         let entries = std::mem::take(&mut self.entries);
         self.bytes = 0;
-        if entries.is_empty() { Ok(()) } else { self.write_order(&Order::Extend { entries }) }
+        if entries.is_empty() {
+            Ok(())
+        } else {
+            self.write_order(&Order::Extend { entries, signed_head: None })
+        }
     }
 
     fn write_order(&mut self, order: &Order) -> io::Result<()> {
@@ -251,7 +254,7 @@ mod tests {
             if let Order::Checkpoint { checkpoint } = order {
                 return checkpoint;
             }
-            let Order::Extend { entries } = order else { panic!("{order:?}") };
+            let Order::Extend { entries, .. } = order else { panic!("{order:?}") };
             entries.into_iter().map(|entry| entry.entry).collect()
         });
         assert_eq!(written.collect::<Vec<String>>(), ["a", "34", "b", "5", "c"]);

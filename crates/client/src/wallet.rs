@@ -1,4 +1,4 @@
-//! `strongroom wallet`: proposes to replace one wallet, or all wallets of a signer.
+//! `strongroom wallet`: lists its commands, and proposes to replace one wallet, or all wallets of a signer.
 
 use std::{collections::BTreeMap, fmt::Display, path::PathBuf};
 
@@ -8,10 +8,14 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Amount, SignerId, WalletId};
 
-use crate::{Say, ServerArguments, ServerClient, WalletDescriptor, cant_read, wait_for};
+use crate::{Say, ServerClient, UserConfigFile, WalletDescriptor, cant_read, wait_for};
 
 #[derive(Subcommand)]
 pub enum WalletCommand {
+    /// Propose a key, wait for its approval, and create a wallet, an account and a deposit address with it.
+    New(crate::WalletNew),
+    /// Ask for a withdrawal.
+    Pay(crate::WalletPay),
     /// Propose to give up a wallet. Everything in it is sent to its successor.
     Rotate(WalletRotate),
     /// Propose this for every wallet whose key a signer holds.
@@ -37,7 +41,7 @@ pub struct WalletRotate {
     #[arg(long)]
     pub fee_total: Option<Amount>,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
@@ -50,7 +54,7 @@ pub struct RotateAll {
     #[arg(long)]
     pub plan: PathBuf,
     #[command(flatten)]
-    at: ServerArguments,
+    config: UserConfigFile,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -68,6 +72,8 @@ struct Planned {
 impl WalletCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
+            Self::New(wallet) => wait_for(wallet.create(say)),
+            Self::Pay(payment) => wait_for(payment.ask(say)),
             Self::Rotate(rotation) => wait_for(rotation.ask(say)),
             Self::RotateAll(rotation) => wait_for(rotation.ask(say)),
             Self::Descriptor(descriptor) => descriptor.run(say),
@@ -84,7 +90,7 @@ impl WalletRotate {
             fee_cap: self.fee_cap,
             fee_total: self.fee_total.unwrap_or_default(),
         };
-        say.json(&planned.rotate(&self.at.open()?).await?)
+        say.json(&planned.rotate(&self.config.connect()?).await?)
     }
 }
 
@@ -96,7 +102,7 @@ impl RotateAll {
             serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
         let planned: BTreeMap<_, _> =
             planned.into_iter().map(|rotation| (rotation.wallet, rotation)).collect();
-        let server = self.at.open()?;
+        let server = self.config.connect()?;
         let wallets = wallets_of(&server, self.signer).await?;
         // A wallet that the plan forgets would stay with the signer's key, so nothing is proposed then.
         let missing: Vec<_> = wallets.iter().filter(|id| !planned.contains_key(*id)).collect();

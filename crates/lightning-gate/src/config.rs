@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_chains::{Family as _, lightning::Lightning};
-use strongroom_domain::{Address, Network};
+use strongroom_domain::{Address, Digest, Network};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -19,8 +19,8 @@ pub struct Config {
     pub wallet: Address,
     /// The folder with everything that the gate stores.
     pub data: PathBuf,
-    /// The server's client certificate (PEM). Other clients are refused.
-    pub server_certificate_file: PathBuf,
+    /// The SHA-256 of each certificate with which the server may connect. Other clients are refused.
+    pub server_certificate_sha256: Vec<Digest>,
     pub lnd: LndConfig,
 }
 
@@ -50,12 +50,7 @@ impl Config {
         let mut config = parse(&text).map_err(refuse)?;
         let folder = path.parent().unwrap_or(Path::new(""));
         let lnd = &mut config.lnd;
-        for file in [
-            &mut config.data,
-            &mut config.server_certificate_file,
-            &mut lnd.certificate_file,
-            &mut lnd.macaroon_file,
-        ] {
+        for file in [&mut config.data, &mut lnd.certificate_file, &mut lnd.macaroon_file] {
             *file = folder.join(&*file);
         }
         Ok(config)
@@ -92,7 +87,7 @@ mod tests {
     fn with(url: &str, network: &str) -> Result<Config, String> {
         parse(&format!(
             "listen = '127.0.0.1:8510'\nnetwork = '{network}'\nwallet = '{}'\ndata = 'gate'\n\
-             server_certificate_file = 'server.pem'\n[lnd]\nurl = '{url}'\n\
+             server_certificate_sha256 = []\n[lnd]\nurl = '{url}'\n\
              certificate_file = 'tls.cert'\nmacaroon_file = 'gate.macaroon'\n",
             "0".repeat(64)
         ))

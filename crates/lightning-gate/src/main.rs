@@ -10,11 +10,13 @@ use std::{
     path::PathBuf,
     process::ExitCode,
 };
+use strongroom_domain::Digest;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
     Existing, LogOutput, Memory, Secret, harden, make_private_folder, outlive_terminal,
     read_secret, write_durably,
 };
+use strongroom_signer_connection::{accept_if, listening};
 use tokio::{
     net::TcpListener,
     runtime::Runtime,
@@ -108,13 +110,13 @@ fn create_certificate() -> Result<(String, Secret), rcgen::Error> {
 
 async fn run(config: &Config) -> Result<(), Failure> {
     outlive_terminal()?;
-    let read_certificate = |path: PathBuf| {
-        CertificateDer::from_pem_file(&path).map_err(|error| format!("{}: {error}", path.display()))
-    };
-    let certificate = read_certificate(config.data.join(CERTIFICATE_FILE))?;
-    let server_certificate = read_certificate(config.server_certificate_file.clone())?;
+    let path = config.data.join(CERTIFICATE_FILE);
+    let certificate = CertificateDer::from_pem_file(&path)
+        .map_err(|error| format!("{}: {error}", path.display()))?;
     let key = PrivateKeyDer::from_pem_slice(read_secret(&config.data.join(KEY_FILE))?.expose())?;
-    let tls = strongroom_signer_connection::server_config(certificate, key, server_certificate)?;
+    let pinned = config.server_certificate_sha256.clone();
+    let accept = accept_if(move |shown| pinned.contains(&Digest::of(shown)));
+    let tls = listening(certificate, key, accept)?;
     let gate = Gate::open(config)?;
     let listener = TcpListener::bind(config.listen).await?;
     tracing::info!(address = %listener.local_addr()?, "listening");

@@ -186,7 +186,6 @@ mod tests {
             (Method::POST, "/api/v1/transactions"),
             (Method::POST, "/api/v1/approvals/{proposal}"),
             (Method::POST, "/graphql"),
-            (Method::GET, "/metrics"),
         ] {
             assert_eq!(request(&security, &method, path), Some(Diversion::NotFound), "{path}");
         }

@@ -1,14 +1,16 @@
 //! `/security`: whether withdrawals work, what is wrong, and who can end it. While the reports are behind the log, it
 //! shows what the server has in memory, so that people can still freeze.
 
+use std::collections::BTreeMap;
+
 use askama::Template;
 use strongroom_api::{
     application::views::{self, Interruption},
     failure::Failure,
     rest::Problem,
 };
-use strongroom_commands::{transfer::Transfers, worker::Job as _};
-use strongroom_domain::{Timestamp, charter::Role};
+use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
+use strongroom_domain::{SignerId, Timestamp, charter::Role};
 use strongroom_projections::{FREEZES, Filter, POLICIES, REFUSALS, Report, Row, SIGNERS};
 use uuid::Uuid;
 
@@ -63,6 +65,8 @@ struct Signer {
     state: Markup,
     note: String,
     behind: Option<Markup>,
+    /// The version and the free disk space. Empty if the signer isn't connected.
+    figures: String,
 }
 
 /// The newest checkpoint.
@@ -97,6 +101,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         rows.iter().filter_map(|row| describe(&context, row)).collect::<Vec<_>>()
     });
     let interruptions = context.application.interruptions();
+    let figures = context.application.signer_figures();
     let page = Security {
         stops_everything: interruptions.iter().any(|interruption| interruption.everything),
         interruptions,
@@ -108,7 +113,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
             .map(|open_alarm| alarm(&context, open_alarm))
             .collect(),
         day: context.behind.is_none().then(|| day(happened.collect(), context.now)),
-        signers: signers.iter().filter(|row| row.get("retired") != true).map(signer).collect(),
+        signers: signers
+            .iter()
+            .filter(|row| row.get("retired") != true)
+            .map(|row| signer(row, &figures))
+            .collect(),
         log: context.application.checkpoint_view().ok().map(|newest| signed_log(&newest, &signers)),
         is_officer: context.caller.roles.contains(&Role::Officer),
     };
@@ -227,7 +236,7 @@ fn alarm(context: &PageContext, alarm: views::Alarm) -> Alarm {
     let is_mine = context.caller.roles.iter().any(|role| role.name() == alarm.role);
     let is_transfer = alarm.job == Transfers::NAME && Uuid::parse_str(&alarm.subject).is_ok();
     Alarm {
-        about: format!("{} {}", words(&alarm.job), alarm.subject),
+        about: format!("{} {}", words(&alarm.job), alarm.label.as_ref().unwrap_or(&alarm.subject)),
         reason: alarm.reason,
         action: alarm.action,
         who: if is_mine { "You".to_owned() } else { words(&alarm.role) },
@@ -237,7 +246,17 @@ fn alarm(context: &PageContext, alarm: views::Alarm) -> Alarm {
     }
 }
 
-fn signer(row: &Row) -> Signer {
+fn describe_figures(figures: &SignerFigures) -> String {
+    let version = &figures.version;
+    match figures.free_bytes.map(|bytes| bytes / 1_000_000) {
+        None => format!("Version {version}"),
+        Some(megabytes @ ..10_000) => format!("Version {version}, {megabytes} MB free"),
+        Some(megabytes) => format!("Version {version}, {} GB free", megabytes / 1_000),
+    }
+}
+
+fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
+    let id: Option<SignerId> = row.text("signer").parse().ok();
     let behind = row.get("behind").as_u64();
     let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
     let (state, note) = match (row.get("quarantined_by").is_null(), behind) {
@@ -253,6 +272,7 @@ fn signer(row: &Row) -> Signer {
         state,
         note: note.to_owned(),
         behind: behind.map(count),
+        figures: id.and_then(|id| figures.get(&id)).map(describe_figures).unwrap_or_default(),
     }
 }
 

@@ -11,6 +11,12 @@ use std::{
 use rand::{RngCore, rngs::OsRng};
 use thiserror::Error;
 
+/// Returns how much a user other than root can still write to the disk that has `path`.
+pub fn free_disk_bytes(path: &Path) -> Option<u64> {
+    let disk = rustix::fs::statvfs(path).ok()?;
+    disk.f_bavail.checked_mul(disk.f_frsize)
+}
+
 /// What to do if the file exists.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Existing {

@@ -39,6 +39,7 @@ mod envelope;
 pub mod hd;
 mod kek;
 mod memory;
+mod owner;
 mod refused_pin;
 mod reseal;
 mod sealed;
@@ -49,11 +50,14 @@ mod terminal;
 
 pub use confidential_url::confidential_url;
 pub use data_key::DataKey;
-pub use durable_file::{DurableFileError, Existing, sync_directory, write_durably};
+pub use durable_file::{
+    DurableFileError, Existing, free_disk_bytes, sync_directory, write_durably,
+};
 pub use kek::{
     DATA_KEY, DisposableKeys, KekKind, KeyEncryption, KeySource, WrapError, WrappingPassphrase,
 };
 pub use memory::{Hardening, Memory, harden, hardening};
+pub use owner::act_as_owner_of;
 pub use refused_pin::RefusedPin;
 pub use reseal::{Reseal, ResealError, Resealed};
 pub use sealed::{SealError, Sealer};

@@ -3,19 +3,20 @@
 
 use std::{
     fs::{self, DirBuilder},
-    io,
-    os::unix::fs::DirBuilderExt as _,
+    io::{self, Write as _},
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _, fchown},
     path::{Path, PathBuf},
 };
 
 use rand::{RngCore as _, rngs::OsRng};
+use rustix::process::geteuid;
 use subtle::ConstantTimeEq as _;
 
 use crate::{
     Existing, SealError, Secret, SecretText,
+    durable_file::write_durably_by,
     kek::{DATA_KEY, derive},
     sealed::Salt,
-    write_durably,
 };
 
 /// The PIN that a token refused last. The file exists until the token accepts a PIN.
@@ -63,12 +64,19 @@ impl RefusedPin {
         OsRng.fill_bytes(&mut salt);
         let digest = self.digest(pin, &salt)?;
         if let Some(directory) = self.file.parent() {
-            // A signer's first command creates its directory. If this fails, `write_durably`
+            // A signer's first command creates its directory. If this fails, `write_durably_by`
             // returns the error.
             let _ = DirBuilder::new().recursive(true).mode(0o700).create(directory);
         }
         let stored = [salt.as_slice(), digest.expose()].concat();
-        Ok(write_durably(&self.file, &stored, Existing::Replace)?)
+        Ok(write_durably_by(&self.file, Existing::Replace, |draft| {
+            // A service couldn't read a file of root, and would then refuse every PIN.
+            if geteuid().is_root() {
+                let folder = fs::metadata(self.file.with_file_name("."))?;
+                fchown(&*draft, Some(folder.uid()), Some(folder.gid()))?;
+            }
+            draft.write_all(&stored)
+        })?)
     }
 
     /// Call this when the token has accepted a PIN.
@@ -107,5 +115,17 @@ mod tests {
         // A damaged file counts as a refusal of every PIN.
         fs::write(&file, "nothing of ours").unwrap();
         assert!(refused.is_refused(&text("1234")));
+    }
+
+    #[test]
+    fn the_file_belongs_to_the_owner_of_its_folder() {
+        let folder = tempfile::tempdir().unwrap();
+        if geteuid().is_root() {
+            std::os::unix::fs::chown(folder.path(), Some(10_001), None).unwrap();
+        }
+        let refused = RefusedPin::new(folder.path().join("refused-pin"), "hot");
+        refused.remember(&text("1234")).unwrap();
+        let owner = |path: &Path| fs::metadata(path).unwrap().uid();
+        assert_eq!(owner(refused.file()), owner(folder.path()));
     }
 }

@@ -6,7 +6,7 @@
 
 use std::{fs, io, path::PathBuf, sync::Arc, time::Duration};
 
-use strongroom_api::config::{CheckpointPace, Config};
+use strongroom_api::config::{CheckpointPace, Config, WitnessConfig};
 use strongroom_commands::{
     Bus,
     checkpoints::{
@@ -130,11 +130,14 @@ fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>
                 "a witness is configured that the charter doesn't name, so it isn't asked"
             );
         }
-        let witness = HttpWitness::new(configured.name.clone(), &configured.url);
-        witnesses.push(Arc::new(witness.map_err(|error| ServeError::Witness {
-            name: configured.name.clone(),
-            reason: error.to_string(),
-        })?));
+        witnesses.push(Arc::new(outside_witness(configured)?));
     }
     Ok(witnesses)
+}
+
+pub(super) fn outside_witness(config: &WitnessConfig) -> Result<HttpWitness, ServeError> {
+    HttpWitness::new(config.name.clone(), &config.url).map_err(|error| ServeError::Witness {
+        name: config.name.clone(),
+        reason: error.to_string(),
+    })
 }

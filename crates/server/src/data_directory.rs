@@ -1,12 +1,13 @@
 //! The server's data directory: its keys, and where its files are.
 
 use std::{
+    collections::BTreeMap,
     fs, io,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
 
-use ed25519_dalek::SigningKey;
+use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, Mac as _};
 use ml_dsa::Keypair as _;
 use rand::{RngCore as _, rngs::OsRng};
@@ -15,28 +16,32 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use strongroom_api::clock;
-use strongroom_commands::checkpoints::CheckpointSigner;
-use strongroom_domain::LogId;
-use strongroom_ledger::{KeyName, LogKeys, SEED_BYTES, TreeHead};
+use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
+use strongroom_domain::{Bytes, LogId, State, charter::CharterInForce};
+use strongroom_ledger::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
 
 const LOG_KEY: &str = "log-key.sealed";
 const LOG_KEY_CONTEXT: &str = "strongroom/log-key/v1";
 const ML_DSA_KEY: &str = "log-key-ml-dsa-44.sealed";
 const ML_DSA_KEY_CONTEXT: &str = "strongroom/log-key-ml-dsa-44/v1";
+/// The certificate (PEM), a zero byte, and its key (DER). They share a file, so that no crash can separate them.
 const TLS_KEY: &str = "server-key.sealed";
 const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
-const CERTIFICATE: &str = "server.pem";
 const IDENTITY: &str = "server.json";
 /// The name in the server's certificate. Signers compare the whole certificate, not the name.
 const TLS_NAME: &str = "strongroom-server";
+const KEYS_MISSING: &str = "this server lacks the log's keys that the charter names: copy them from the \
+    data directory in which they were created, and start it again (docs/operate/new-keys.md)";
+/// A backup has the files with these extensions or names. So it has no cache, and no passphrase that somebody put here.
+const BACKED_UP_ENDINGS: [&str; 6] = ["seal", "sealed", "json", "pin", "checkpoint", "earlier"];
 /// Free bytes without which the server doesn't start.
 const MIN_FREE_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Debug)]
 pub struct DataDirectory(PathBuf);
 
-/// The server's public keys.
+/// The server's newest public keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Identity {
@@ -44,9 +49,7 @@ pub struct Identity {
     pub log_key: String,
     /// The log's second public key (ML-DSA-44), in hex. The charter contains it.
     pub log_key_ml_dsa_44: String,
-    /// The server's TLS certificate (PEM). Signers accept no other.
-    pub tls_certificate: String,
-    /// SHA-256 of the certificate (DER), in hex.
+    /// SHA-256 of the server's TLS certificate (DER), in hex. Signers pin it.
     pub tls_certificate_sha256: String,
 }
 
@@ -81,28 +84,53 @@ impl DataDirectory {
     /// yet.
     pub fn create(path: &Path, passphrase: &Secret) -> Result<Identity, DataError> {
         let sealer = Sealer::create(path, passphrase)?;
+        let no_keys = OpenLogKeys::new(Secret::new(Vec::new()), Secret::new(Vec::new()));
+        Self(path.to_owned()).add_keys(&sealer, &no_keys, Existing::Keep)
+    }
+
+    /// Creates new keys for the log beside the old ones, and replaces the certificate. A running server
+    /// gets them at its next start.
+    ///
+    /// After a crash here the directory still has all old keys of the log, and the old certificate or the new
+    /// one. Renew again: nobody knows the new keys yet.
+    pub fn renew(&self, passphrase: &Secret) -> Result<Identity, DataError> {
+        // Of two renewals at the same time, one would overwrite the other's keys.
+        let unlocked = |source| DataError::Io { step: "lock", path: self.0.clone(), source };
+        let lock = fs::File::open(&self.0).map_err(unlocked)?;
+        lock.lock().map_err(unlocked)?;
+        let sealer = self.sealer(passphrase)?;
+        let (_, old_keys) = self.keys_with_sealer(&sealer)?;
+        self.add_keys(&sealer, &old_keys, Existing::Replace)
+    }
+
+    /// Writes the public keys last, so that nobody learns of a key that isn't durable.
+    fn add_keys(
+        &self,
+        sealer: &Sealer,
+        old_keys: &OpenLogKeys,
+        existing: Existing,
+    ) -> Result<Identity, DataError> {
+        let seal = |name: &str, context: &str, parts: &[&[u8]]| {
+            let secret = Secret::new(parts.concat());
+            sealer.seal_file(&self.0.join(name), context, secret.expose(), existing)
+        };
         let log_key = SigningKey::generate(&mut OsRng);
-        let seed = Secret::new(log_key.to_bytes().to_vec());
-        sealer.seal_file(&path.join(LOG_KEY), LOG_KEY_CONTEXT, seed.expose(), Existing::Keep)?;
+        seal(LOG_KEY, LOG_KEY_CONTEXT, &[old_keys.ed25519.expose(), log_key.as_bytes()])?;
         let (seed, log_key_ml_dsa_44) = create_ml_dsa_44_key();
-        let file = path.join(ML_DSA_KEY);
-        sealer.seal_file(&file, ML_DSA_KEY_CONTEXT, seed.expose(), Existing::Keep)?;
+        seal(ML_DSA_KEY, ML_DSA_KEY_CONTEXT, &[old_keys.ml_dsa_44.expose(), seed.expose()])?;
         let (key, certificate) = create_certificate()?;
-        sealer.seal_file(&path.join(TLS_KEY), TLS_KEY_CONTEXT, key.expose(), Existing::Keep)?;
-        let pem = certificate.pem();
-        write_durably(&path.join(CERTIFICATE), pem.as_bytes(), Existing::Keep)?;
+        seal(TLS_KEY, TLS_KEY_CONTEXT, &[certificate.pem().as_bytes(), b"\0", key.expose()])?;
         let identity = Identity {
             log_key: hex::encode(log_key.verifying_key().to_bytes()),
             log_key_ml_dsa_44,
-            tls_certificate: pem,
             tls_certificate_sha256: hex::encode(Sha256::digest(certificate.der())),
         };
-        let file = path.join(IDENTITY);
+        let file = self.0.join(IDENTITY);
         let json = serde_json::to_vec_pretty(&identity).map_err(|error| DataError::Damaged {
             path: file.clone(),
             reason: error.to_string(),
         })?;
-        write_durably(&file, &json, Existing::Keep)?;
+        write_durably(&file, &json, existing)?;
         Ok(identity)
     }
 
@@ -111,6 +139,11 @@ impl DataDirectory {
         let directory = Self(path.to_owned());
         directory.identity()?;
         Ok(directory)
+    }
+
+    /// Names the files of a directory that may have none yet, such as a new backup.
+    pub fn at(path: &Path) -> Self {
+        Self(path.to_owned())
     }
 
     pub fn identity(&self) -> Result<Identity, DataError> {
@@ -154,6 +187,32 @@ impl DataDirectory {
         self.0.join("webhooks.db")
     }
 
+    /// An empty file that each finished backup writes again, so its time is that of the last backup.
+    pub fn last_backup(&self) -> PathBuf {
+        self.0.join("last-backup")
+    }
+
+    /// Entries from a signer, until they are verified and in the log. The file can be deleted.
+    pub fn download(&self) -> PathBuf {
+        self.0.join("download.jsonl")
+    }
+
+    /// Reads the files that a backup needs besides log and state: keys, the pin and checkpoints. Returns
+    /// their names and contents. Private keys stay encrypted.
+    pub fn files_to_back_up(&self) -> Result<BTreeMap<String, Vec<u8>>, DataError> {
+        let unreadable = |source| DataError::Io { step: "list", path: self.0.clone(), source };
+        let mut files = BTreeMap::new();
+        for file in fs::read_dir(&self.0).map_err(unreadable)? {
+            let path = file.map_err(unreadable)?.path();
+            let Some(name) = path.file_name().and_then(|name| name.to_str()) else { continue };
+            let ending = name.rsplit('.').next().unwrap_or(name);
+            if BACKED_UP_ENDINGS.contains(&ending) && path.is_file() {
+                files.insert(name.to_owned(), read(&path)?);
+            }
+        }
+        Ok(files)
+    }
+
     /// Slow, so that the passphrase is hard to guess.
     pub fn sealer(&self, passphrase: &Secret) -> Result<Sealer, DataError> {
         Ok(Sealer::open(&self.0, passphrase)?)
@@ -169,10 +228,12 @@ impl DataDirectory {
         &self,
         sealer: &Sealer,
     ) -> Result<(TlsIdentity, OpenLogKeys), DataError> {
-        let key = sealer.open_file(&self.0.join(TLS_KEY), TLS_KEY_CONTEXT)?;
-        let path = self.0.join(CERTIFICATE);
-        let certificate = CertificateDer::from_pem_slice(&read(&path)?)
+        let path = self.0.join(TLS_KEY);
+        let content = sealer.open_file(&path, TLS_KEY_CONTEXT)?;
+        let mut parts = content.expose().splitn(2, |byte| *byte == 0);
+        let certificate = CertificateDer::from_pem_slice(parts.next().unwrap_or_default())
             .map_err(|error| DataError::Damaged { path, reason: error.to_string() })?;
+        let key = Secret::new(parts.next().unwrap_or_default().to_vec());
         let ed25519 = sealer.open_file(&self.0.join(LOG_KEY), LOG_KEY_CONTEXT)?;
         let ml_dsa_44 = sealer.open_file(&self.0.join(ML_DSA_KEY), ML_DSA_KEY_CONTEXT)?;
         let tls = TlsIdentity { certificate: certificate.to_vec(), key };
@@ -203,10 +264,15 @@ fn create_certificate() -> Result<(Secret, rcgen::Certificate), rcgen::Error> {
 }
 
 /// The log's private keys. They sign its checkpoints, and the secrets of proofs of reserves follow from them.
+///
+/// It has every key that was ever created for the log, and callers choose one by its public key in the charter. So
+/// the server uses new keys from the entry on that puts them in force, and has nothing else to record.
 pub struct OpenLogKeys {
+    /// The seeds, one after the other.
     ed25519: Secret,
+    /// The seeds, one after the other.
     ml_dsa_44: Secret,
-    /// The keys for the origin that was last used. It changes only with a resumption.
+    /// The keys that were last used. They change only with the log's name.
     cached_keys: Mutex<Option<Arc<LogKeys>>>,
 }
 
@@ -216,34 +282,69 @@ impl OpenLogKeys {
     }
 
     /// The secret of a proof of reserves: HMAC-SHA256 under the Ed25519 seed. So the server never has to keep one.
-    pub fn epoch_secret(&self, log: LogId, epoch: u32) -> Result<[u8; 32], String> {
-        let mac = Hmac::<Sha256>::new_from_slice(seed(&self.ed25519)?);
+    /// `log_key` is the public key that was in force while the proof was open.
+    pub fn epoch_secret(
+        &self,
+        log: LogId,
+        log_key: &Bytes,
+        epoch: u32,
+    ) -> Result<[u8; 32], String> {
+        let mac = Hmac::<Sha256>::new_from_slice(self.ed25519_seed(log_key.as_slice())?);
         let mac = mac.map_err(|error| error.to_string())?;
         let mac = mac.chain_update("strongroom/epoch-secret/v1\0").chain_update(log.0.as_bytes());
         Ok(mac.chain_update(epoch.to_be_bytes()).finalize().into_bytes().into())
     }
 
-    fn keys(&self, origin: &str) -> Result<Arc<LogKeys>, String> {
+    /// Whether these keys include the log's key of `identity`.
+    pub fn include(&self, identity: &Identity) -> bool {
+        hex::decode(&identity.log_key).is_ok_and(|log_key| self.ed25519_seed(&log_key).is_ok())
+    }
+
+    /// Fails unless these keys include those that the charter names.
+    pub(crate) fn check(&self, state: &State) -> Result<(), String> {
+        let log = state.charter.in_force().and_then(CharterInForce::log_verifier);
+        self.keys(&log.map_err(|refusal| refusal.reason)?).map(drop)
+    }
+
+    fn ed25519_seed(&self, public_key: &[u8]) -> Result<&[u8; SEED_BYTES], String> {
+        let seed = seeds(&self.ed25519).iter().find(|seed| {
+            SigningKey::from_bytes(seed).verifying_key().as_bytes().as_slice() == public_key
+        });
+        seed.ok_or_else(|| KEYS_MISSING.to_owned())
+    }
+
+    fn keys(&self, log: &LogVerifier) -> Result<Arc<LogKeys>, String> {
         let mut cached_keys = self.cached_keys.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(keys) = cached_keys.as_ref().filter(|keys| keys.origin().as_str() == origin) {
+        if let Some(keys) = cached_keys.as_ref().filter(|keys| keys.verifier() == *log) {
             return Ok(Arc::clone(keys));
         }
-        let name = KeyName::new(origin).map_err(|error| error.to_string())?;
-        let keys = LogKeys::from_seeds(&name, seed(&self.ed25519)?, seed(&self.ml_dsa_44)?);
-        let keys = Arc::new(keys.map_err(|error| error.to_string())?);
+        let [public_key, _] = log.keys();
+        let ed25519 = self.ed25519_seed(public_key.bytes())?;
+        // Tries every seed, because an interrupted renewal leaves one more in the first list.
+        let keys = seeds(&self.ml_dsa_44)
+            .iter()
+            .filter_map(|ml_dsa_44| LogKeys::from_seeds(log.origin(), ed25519, ml_dsa_44).ok())
+            .find(|keys| keys.verifier() == *log);
+        let keys = Arc::new(keys.ok_or(KEYS_MISSING)?);
         *cached_keys = Some(Arc::clone(&keys));
         Ok(keys)
     }
 }
 
-fn seed(secret: &Secret) -> Result<&[u8; SEED_BYTES], String> {
-    secret.expose().try_into().map_err(|_| format!("a seed of the log has {SEED_BYTES} bytes"))
+fn seeds(secret: &Secret) -> &[[u8; SEED_BYTES]] {
+    secret.expose().as_chunks().0
+}
+
+impl HeadSigner for OpenLogKeys {
+    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, String> {
+        let key = SigningKey::from_bytes(self.ed25519_seed(log_key.as_slice())?);
+        Ok(Bytes(key.sign(text.as_bytes()).to_bytes().to_vec()))
+    }
 }
 
 impl CheckpointSigner for OpenLogKeys {
-    fn sign(&self, origin: &str, head: TreeHead) -> Result<String, String> {
-        let signed =
-            self.keys(origin)?.sign(head, clock::now()).map_err(|error| error.to_string())?;
+    fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
+        let signed = self.keys(log)?.sign(head, clock::now()).map_err(|error| error.to_string())?;
         Ok(signed.note().to_string())
     }
 }

@@ -1,6 +1,6 @@
 //! Why the server doesn't start, or stops.
 
-use std::{io, net::SocketAddr, path::PathBuf};
+use std::{io, net::SocketAddr};
 
 use strongroom_api::{
     config::NodeConfigError,
@@ -30,14 +30,20 @@ pub enum ServeError {
     CheckpointFile(String),
     #[error(transparent)]
     Kept(#[from] KeptError),
+    #[error(transparent)]
+    LostEntries(#[from] crate::recovery::LostEntriesError),
     #[error("[[witnesses]] {name}: {reason}")]
     Witness { name: String, reason: String },
     #[error("[prices]: {reason}")]
     Prices { reason: String },
     #[error("[controls]: {0}")]
     Controls(String),
+    #[error("[traces]: {0}")]
+    Traces(reqwest::Error),
     #[error("this log has no charter yet: create it with `strongroom charter found`")]
     NoCharter,
+    #[error("{0}")]
+    LogKeys(String),
     #[error(transparent)]
     OpenReadModel(#[from] strongroom_projections::OpenError),
     #[error(transparent)]
@@ -51,14 +57,14 @@ pub enum ServeError {
     GraphQl(#[from] async_graphql::dynamic::SchemaError),
     #[error(transparent)]
     SignIn(#[from] SignInError),
-    #[error("can't read the signer's certificate {}: {source}", path.display())]
-    Certificate { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Tls(#[from] TlsError),
     #[error(transparent)]
     Node(#[from] NodeConfigError),
     #[error("can't listen on {address}: {source}")]
     Listen { address: SocketAddr, source: io::Error },
+    #[error("{0} is configured twice: give listen, monitor and each of [pages] its own port")]
+    AddressTwice(SocketAddr),
     #[error("the listening socket failed: {0}")]
     Socket(io::Error),
     #[error("can't wait for SIGTERM and SIGINT: {0}")]

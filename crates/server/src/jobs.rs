@@ -14,7 +14,7 @@ use strongroom_api::{
 use strongroom_commands::{
     Bus, ChainNodes,
     ceremony::Ceremonies,
-    checkpoints::{Board, Checkpoints},
+    checkpoints::Checkpoints,
     clearances::Clearances,
     deadlines::{Pending, SendReminder},
     deposits::{Blocks, CursorFolder},
@@ -23,7 +23,7 @@ use strongroom_commands::{
     reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
     reserves::{Comparisons, Epochs},
     shortfalls::Shortfalls,
-    signers::{ClientIdentity, Limits, SignerEndpoint, SignerHealth, Signers},
+    signers::{ClientIdentity, HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
     worker::{StepError, Worker},
 };
@@ -33,8 +33,10 @@ use strongroom_store::BoxFuture;
 use crate::{
     ServeError,
     checkpoints::{self, Publishing},
-    data_directory::TlsIdentity,
+    data_directory::{OpenLogKeys, TlsIdentity},
     prices,
+    replicas::Replicas,
+    traces::Traces,
 };
 
 /// What requests need of the background jobs.
@@ -60,7 +62,7 @@ pub(super) fn start(
     nodes.fees_for = Duration::from_millis(config.pace.fees_for_ms);
     let nodes = Arc::new(nodes);
     // Signers are witnesses, so the checkpoints need them.
-    let signers = signers(config, bus, tls, &publishing.board)?;
+    let signers = signers(config, bus, tls, &publishing)?;
     let keys = Arc::clone(&publishing.keys);
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
@@ -76,6 +78,9 @@ pub(super) fn start(
     worker.start(SignerHealth(signers.clone()));
     worker.start(Clearances(bus.clone()));
     worker.start(Shortfalls(bus.clone()));
+    if config.log_location().is_postgres_cluster() {
+        worker.start(Replicas(bus.clone()));
+    }
     let settings = transfer_settings(&config.pace);
     worker.start(Moves { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Ceremonies {
@@ -104,9 +109,7 @@ pub(super) fn start(
     });
     let last_comparison = comparisons.as_ref().map(|comparisons| comparisons.last.clone());
     // Proofs of reserves use the results of reconciliation, and a secret that follows from the log's keys.
-    let log = bus.read(|state| state.charter.in_force().map(|charter| charter.log));
-    let log = log.map_err(|_| ServeError::NoCharter)?;
-    let secret = Box::new(move |epoch| keys.epoch_secret(log, epoch));
+    let secret = Box::new(epoch_secrets(bus.clone(), keys));
     worker.start(Epochs { proofs, secret, comparisons });
     worker.start(Transfers::new(
         bus.clone(),
@@ -115,8 +118,21 @@ pub(super) fn start(
         Arc::clone(&nodes),
         settings,
     ));
+    if let Some(config) = &config.traces {
+        worker.start(Traces::new(config, bus, projections, &signers)?);
+    }
     let controls = controls(config, bus, projections, worker)?;
     Ok(Running { signers, checkpoints, nodes, last_comparison, controls })
+}
+
+/// Returns the function that derives the open epoch's secret. The log's key can't change while an epoch is open.
+fn epoch_secrets(bus: Bus, keys: Arc<OpenLogKeys>) -> impl Fn(u32) -> Result<[u8; 32], String> {
+    move |epoch| {
+        bus.read(|state| {
+            let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
+            keys.epoch_secret(charter.log, &charter.log_key, epoch)
+        })
+    }
 }
 
 /// Begins to check the controls, if there are any.
@@ -180,25 +196,30 @@ fn signers(
     config: &Config,
     bus: &Bus,
     tls: &TlsIdentity,
-    board: &Board,
+    publishing: &Publishing,
 ) -> Result<Signers, ServeError> {
+    let (identity, endpoints) = signer_endpoints(config, tls)?;
+    let head_signer: Arc<dyn HeadSigner> = Arc::<OpenLogKeys>::clone(&publishing.keys);
+    Ok(Signers::start(bus, &identity, endpoints, &publishing.board, &head_signer)?)
+}
+
+/// The certificate that the server shows to signers, and where they listen.
+pub(super) fn signer_endpoints(
+    config: &Config,
+    tls: &TlsIdentity,
+) -> Result<(ClientIdentity, Vec<SignerEndpoint>), ServeError> {
     let identity = ClientIdentity::from_der(&tls.certificate, tls.key.expose())?;
     let mut endpoints = Vec::new();
     for signer in &config.signers {
-        endpoints.push(SignerEndpoint {
-            signer: signer.id,
-            address: signer.address.clone(),
-            certificate_pem: read_certificate(&signer.certificate_file)?,
-        });
+        endpoints.push(SignerEndpoint { signer: signer.id, address: signer.address.clone() });
     }
-    Ok(Signers::start(bus, &identity, endpoints, board, Limits::default())?)
+    Ok((identity, endpoints))
 }
 
-fn read_certificate(path: &Path) -> Result<Vec<u8>, ServeError> {
-    fs::read(path).map_err(|source| ServeError::Certificate { path: path.to_owned(), source })
-}
-
-fn nodes(configured: &[NodeConfig], tls: &TlsIdentity) -> Result<ChainNodes, ServeError> {
+pub(super) fn nodes(
+    configured: &[NodeConfig],
+    tls: &TlsIdentity,
+) -> Result<ChainNodes, ServeError> {
     let mut nodes = ChainNodes::new();
     for (network, client) in NodeConfig::clients(configured, |path| pinned_tls(tls, path))? {
         nodes.add(network, client);

@@ -21,18 +21,26 @@
 //! - `addresses.rs`: connects REST, GraphQL and the pages with the checks that each request passes.
 //! - [`data_directory`]: the server's keys and files.
 //! - [`log_backend`]: opens the log on any database.
+//! - [`recovery`]: notices that the log lacks entries, and gets them from a signer.
 
 mod addresses;
 mod checkpoints;
+mod configuration;
 pub mod data_directory;
 mod error;
 mod jobs;
 pub mod log_backend;
+mod monitor;
 mod prices;
+pub mod recovery;
+mod replicas;
 mod snapshots;
+mod traces;
 mod witness;
 
+pub use configuration::check_configuration;
 pub use error::ServeError;
+pub use monitor::Monitor;
 
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 
@@ -42,7 +50,7 @@ use strongroom_api::{
     application::{Application, ApplicationParts},
     authorisation::{Authorisation, Settings},
     clock,
-    config::{Config, LogStore},
+    config::Config,
     connections::stop_signal,
     rest::operations,
     sign_in::{CharterFacts, Clock, CopiedPasskeys, SignIn, SignInParts},
@@ -56,7 +64,7 @@ use strongroom_commands::{
 };
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
-use strongroom_store::{AppendLog, LogLocation, Options, Position};
+use strongroom_store::{AppendLog, Position};
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -85,11 +93,13 @@ pub async fn until_told(config: Config) -> Result<(), ServeError> {
         None => {}
     }
     let mut stop_requested = pin!(stop_signal().map_err(ServeError::Signals)?);
+    let monitor = Monitor::listen(&config).await?;
     // A standby waits in `open` while another server has the log.
     let server = tokio::select! {
         opened = Server::open(config) => opened?,
         () = stop_requested.as_mut() => return Ok(()),
     };
+    monitor.show(&server);
     tracing::info!(address = %server.address(), "serving");
     server.run(stop_requested).await
 }
@@ -101,18 +111,22 @@ struct Opened {
 }
 
 async fn open_log(
-    store: &LogStore,
+    config: &Config,
     directory: &DataDirectory,
     sealer: &Arc<Sealer>,
 ) -> Result<Opened, ServeError> {
-    let own = || LogLocation::Sqlite(directory.log());
-    let location = store.location.clone().unwrap_or_else(own);
-    let password_file = store.password_file.clone();
-    let options = Options { password_file, ..Options::default() };
+    let location = config.log_location();
+    let options = config.log_options();
     let log = log_backend::open_when_free(&location, &options).await?;
     let file = directory.state();
     let state = ServerState::open(&location, &options, &file, Arc::clone(sealer)).await?;
     Ok(Opened { log, state })
+}
+
+fn authorisation(config: &Config) -> Authorisation {
+    let public_entries = config.transparency.public_entries;
+    let settings = Settings { public_entries, ..config.authorisation };
+    Authorisation::new(settings, operations::permissions())
 }
 
 /// Starts to keep the reports up to date. The task ends only if they can't be.
@@ -144,15 +158,13 @@ impl Server {
         sealer: Arc<Sealer>,
         clock: Clock,
     ) -> Result<Self, ServeError> {
-        let public_entries = config.transparency.public_entries;
-        let settings = Settings { public_entries, ..config.authorisation };
-        let authorisation = Authorisation::new(settings, operations::permissions());
         let endpoints = Endpoint::all(&config.webhooks)?;
         let directory = DataDirectory::open(&config.data)?;
         let (tls, keys) = directory.keys_with_sealer(&sealer)?;
+        configuration::check_parts(&config, &tls)?;
         // A standby waits here until it has the log. So mistakes in its configuration are found before, not when it must
         // take over.
-        let Opened { log, state } = open_log(&config.log_store, &directory, &sealer).await?;
+        let Opened { log, state } = open_log(&config, &directory, &sealer).await?;
         // Reading a long log takes minutes, so the server listens first, and answers that it is starting.
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
@@ -168,12 +180,14 @@ impl Server {
         if bus.read(|state| state.charter.in_force().is_err()) {
             return Err(ServeError::NoCharter);
         }
+        bus.read(|state| keys.check(state)).map_err(ServeError::LogKeys)?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
         let tasks = follow_log(projections.clone(), &bus);
         let file = CheckpointFile::new(directory.checkpoint());
         // Fails if the log lacks entries that were published. No job runs yet that could append to such a log.
         let board = checkpoints::recall_board(&bus, &file).await?;
+        recovery::require_complete_log(&config, &bus, &tls, &board).await?;
         // `has_served` asks whether a checkpoint was ever published, so the job that publishes the first one starts later.
         let charter_bus = bus.clone();
         let parts = SignInParts {
@@ -201,7 +215,7 @@ impl Server {
         let parts = ApplicationParts {
             bus,
             projections,
-            authorisation,
+            authorisation: authorisation(&config),
             webhooks,
             alarms,
             worker: worker.handle(),
@@ -212,6 +226,7 @@ impl Server {
             controls,
             state,
             drill_every_s: config.backups.drill_every_days.saturating_mul(86_400),
+            last_backup: directory.last_backup(),
         };
         let application = Application::new(parts, &config.limits);
         // Last, because requests can need every part.

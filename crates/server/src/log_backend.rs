@@ -24,7 +24,7 @@ pub async fn open(
 
 /// Opens the log for appending. On PostgreSQL and KurrentDB it waits while another server has the log, so
 /// that this server is a standby. It doesn't listen meanwhile, so load balancers see that it isn't available.
-/// On SQLite it fails.
+/// On SQLite it fails. It also waits while a PostgreSQL cluster has no primary.
 pub(crate) async fn open_when_free(
     location: &LogLocation,
     options: &Options,
@@ -39,8 +39,8 @@ pub(crate) async fn open_when_free(
                     waited = true;
                 }
             }
-            // The other server can still have the log, or the database restarts.
-            Err(OpenError::Unavailable(reason)) if waited => {
+            // The other server can still have the log, or the database restarts or fails over.
+            Err(OpenError::Unavailable(reason)) if waited || location.is_postgres_cluster() => {
                 tracing::warn!(%location, reason, "standby: the log's database doesn't answer");
             }
             Err(error) => return Err(error),

@@ -50,6 +50,10 @@ impl QuoteSource for QuoteUrl {
 
 /// Returns the job for the configured source.
 pub(super) fn job(config: &PricesConfig, bus: &Bus) -> Result<Prices, ServeError> {
+    Ok(Prices { bus: bus.clone(), source: source(config)?, every_s: config.every_s.max(1) })
+}
+
+pub(super) fn source(config: &PricesConfig) -> Result<Arc<dyn QuoteSource>, ServeError> {
     let refuse = |reason: &str| ServeError::Prices { reason: reason.to_owned() };
     let source: Arc<dyn QuoteSource> = match (&config.file, &config.url) {
         (Some(file), None) => Arc::new(QuoteFile::new(file.clone())),
@@ -72,5 +76,5 @@ pub(super) fn job(config: &PricesConfig, bus: &Bus) -> Result<Prices, ServeError
         }
         _ => return Err(refuse("set either file or url")),
     };
-    Ok(Prices { bus: bus.clone(), source, every_s: config.every_s.max(1) })
+    Ok(source)
 }

@@ -26,8 +26,8 @@
 //! # Where to start
 //!
 //! - [`encode`] and [`Inbox`]: write and read [frames](Frame).
-//! - [`client_config`] and [`server_config`]: TLS between a server and a signer, which know each other's certificates.
-//! - [`connecting`], [`listening`] and [`anonymous`]: TLS for others.
+//! - [`connecting`] and [`listening`]: mutual TLS. With [`accept_if`], each side accepts only pinned certificates.
+//! - [`client_config`] and [`anonymous`]: TLS for clients that have a copy of the other side's certificate.
 //! - [`codes`]: QR codes.
 
 pub mod codes;
@@ -39,4 +39,4 @@ mod tls;
 pub const MEDIUM_FILE: &str = "log-for-signer.jsonl";
 
 pub use frame::{Frame, HEADER, Inbox, MAX_BODY, TooLong, encode};
-pub use tls::{Accept, TLS_NAME, anonymous, client_config, connecting, listening, server_config};
+pub use tls::{Accept, TLS_NAME, accept_if, anonymous, client_config, connecting, listening};

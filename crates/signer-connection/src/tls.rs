@@ -1,5 +1,5 @@
-//! Mutual TLS 1.3 without certificate authorities. Between server and signer, each side accepts
-//! exactly one certificate and compares its bytes. Other callers decide themselves which certificate
+//! Mutual TLS 1.3 without certificate authorities. Between server and signer, each side knows
+//! the hash of the other's certificate. Other callers decide themselves which certificate
 //! they accept. Names and dates play no role.
 
 use std::{fmt, sync::Arc};
@@ -24,14 +24,19 @@ pub const TLS_NAME: &str = "strongroom-signer";
 /// has the private key. The second argument contains the other certificates that it sent.
 pub type Accept = Arc<dyn Fn(&CertificateDer<'_>, &[CertificateDer<'_>]) -> bool + Send + Sync>;
 
-/// Accepts only this certificate.
-fn only(pinned: CertificateDer<'static>) -> Accept {
+/// Accepts a certificate that comes alone, if `is_pinned` holds for its bytes (DER).
+pub fn accept_if(is_pinned: impl Fn(&[u8]) -> bool + Send + Sync + 'static) -> Accept {
     Arc::new(move |certificate: &CertificateDer<'_>, others: &[CertificateDer<'_>]| {
-        *certificate == pinned && others.is_empty()
+        others.is_empty() && is_pinned(certificate)
     })
 }
 
-/// The server's configuration for the signer that holds the private key of `pinned`.
+/// Accepts only this certificate.
+fn only(pinned: CertificateDer<'static>) -> Accept {
+    accept_if(move |certificate| *certificate == *pinned)
+}
+
+/// The configuration of a client that connects only to the holder of the private key of `pinned`.
 pub fn client_config(
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
@@ -66,15 +71,6 @@ fn accepting(accept: Accept) -> Result<ConfigBuilder<ClientConfig, WantsClientCe
     let builder =
         ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
     Ok(builder.dangerous().with_custom_certificate_verifier(verifier))
-}
-
-/// A signer's configuration. Only the holder of the private key of `pinned` can connect.
-pub fn server_config(
-    certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
-    pinned: CertificateDer<'static>,
-) -> Result<Arc<ServerConfig>, Error> {
-    listening(certificate, key, only(pinned))
 }
 
 /// The configuration of the side that listens.

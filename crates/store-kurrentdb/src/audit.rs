@@ -80,10 +80,10 @@ impl KurrentAudit {
 
 impl KurrentAudit {
     /// The answers that are stored with entries, and then those of refusals.
-    async fn all_outcomes(&self) -> Result<Vec<RawOutcome>, ReadError> {
+    async fn outcomes_after(&self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
         let stream = &self.connection.address.stream;
         let mut outcomes = Vec::new();
-        let mut reading = match self.connection.read(stream, 0, usize::MAX).await {
+        let mut reading = match self.connection.read(stream, after.get(), usize::MAX).await {
             Ok(reading) => reading,
             Err(ReadFailure::NotFound) => return Ok(outcomes),
             Err(failure) => return Err(self.read_error(Position::START, failure)),
@@ -101,7 +101,9 @@ impl KurrentAudit {
                 outcomes.push(RawOutcome::of(outcome.caller, outcome.key, stored));
             }
         }
-        outcomes.extend(Refusals::of(stream).read_all(&self.connection).await?);
+        if after == Position::START {
+            outcomes.extend(Refusals::of(stream).read_all(&self.connection).await?);
+        }
         Ok(outcomes)
     }
 }
@@ -119,7 +121,7 @@ impl RawLog for KurrentAudit {
         Box::pin(self.page(after, limit))
     }
 
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(self.all_outcomes())
+    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+        Box::pin(self.outcomes_after(after))
     }
 }

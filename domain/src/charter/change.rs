@@ -1,6 +1,6 @@
-//! Changes of people, machines, governance and witnesses. A change is made to a copy of the charter
-//! first, and refused if that would be invalid, for example because too few people could approve
-//! something. `governance.rs` says who must approve changes.
+//! Changes of people, machines, governance, witnesses and the log's keys. A change is made to a copy
+//! of the charter first, and refused if that would be invalid, for example because too few people
+//! could approve something. `governance.rs` says who must approve changes.
 
 use super::{CharterInForce, Governance, Machine, Person, Role, Witnessing};
 use crate::{Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label};
@@ -45,6 +45,12 @@ pub enum PeopleChange {
     ChangeGovernance(Governance),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
     ChangeWitnesses(Witnessing),
+    /// Replaces both keys that sign checkpoints. The log gets its next name, as after a resumption, so
+    /// that each name has only one pair of keys.
+    ChangeLogKeys {
+        log_key: Bytes,
+        log_key_ml_dsa_44: Bytes,
+    },
 }
 
 impl PeopleChange {
@@ -60,6 +66,7 @@ impl PeopleChange {
             Self::RemoveMachine { .. } => "remove-machine",
             Self::ChangeGovernance(_) => "change-governance",
             Self::ChangeWitnesses(_) => "change-witnesses",
+            Self::ChangeLogKeys { .. } => "change-log-keys",
         }
     }
 
@@ -74,7 +81,9 @@ impl PeopleChange {
             | Self::RemoveKey { person, .. }
             | Self::Invite { person, .. }
             | Self::RemoveMachine { machine: person } => Some(*person),
-            Self::ChangeGovernance(_) | Self::ChangeWitnesses(_) => None,
+            Self::ChangeGovernance(_) | Self::ChangeWitnesses(_) | Self::ChangeLogKeys { .. } => {
+                None
+            }
         }
     }
 }
@@ -84,7 +93,7 @@ impl CharterInForce {
     pub fn after(&self, change: &PeopleChange) -> Result<Self, Refusal> {
         let mut next = self.clone();
         next.change(change)?;
-        if matches!(change, PeopleChange::ChangeWitnesses(_)) {
+        if matches!(change, PeopleChange::ChangeWitnesses(_) | PeopleChange::ChangeLogKeys { .. }) {
             next.check_witnesses()?;
         }
         next.check()?;
@@ -110,9 +119,7 @@ impl CharterInForce {
             PeopleChange::ChangeRights { person, roles, groups } => {
                 let person = self.person(*person)?;
                 if person.roles == *roles && person.groups == *groups {
-                    return refuse(
-                        "the person already has exactly these roles and groups".to_owned(),
-                    );
+                    return refuse("the person already has these roles and groups".to_owned());
                 }
                 person.roles.clone_from(roles);
                 person.groups.clone_from(groups);
@@ -161,7 +168,23 @@ impl CharterInForce {
                 }
                 self.witnessing = witnessing.clone();
             }
+            PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
+                self.change_log_keys(log_key, log_key_ml_dsa_44)?;
+            }
         }
+        Ok(())
+    }
+
+    fn change_log_keys(&mut self, ed25519: &Bytes, ml_dsa_44: &Bytes) -> Result<(), Refusal> {
+        let refusal = |reason: &str| Refusal::new(Rule::PeopleChange, reason);
+        // A thief who has one of the keys has the other one, too.
+        if self.log_key == *ed25519 || self.log_key_ml_dsa_44 == *ml_dsa_44 {
+            return Err(refusal("one of these keys is already in force: both must be new"));
+        }
+        let number = self.resumptions.checked_add(1);
+        self.resumptions = number.ok_or_else(|| refusal("the log has used its last name"))?;
+        self.log_key = ed25519.clone();
+        self.log_key_ml_dsa_44 = ml_dsa_44.clone();
         Ok(())
     }
 

@@ -1,6 +1,7 @@
 //! The charter: people, roles, keys, signers and the policy in force. Only a quorum can change it,
 //! except that one officer can put a stricter policy in force. It contains no names and no secrets.
 
+mod card;
 mod change;
 mod event;
 mod founding;
@@ -12,6 +13,7 @@ mod rights;
 mod signers;
 mod witnessing;
 
+pub use card::{LogPin, LogPinError, card_digits};
 pub use change::PeopleChange;
 pub use event::{CharterEvent, PeopleChanged, PolicyChanged, PolicyTightened, SignersChanged};
 pub use founding::{CharterText, Founded, FoundingSignature};
@@ -54,7 +56,7 @@ pub struct CharterInForce {
     /// they needn't cool off.
     pub destinations_since: AllowlistDates,
     pub witnessing: Witnessing,
-    /// How often the log continued from an earlier entry.
+    /// The number in the log's name. Each resumption raises it, and so does each change of the log's keys.
     pub resumptions: u32,
 }
 
@@ -101,7 +103,7 @@ impl CharterInForce {
     }
 
     /// The origin of the log's checkpoints (C2SP tlog-checkpoint): `strongroom/<log>`, and after
-    /// the n-th resumption `strongroom/<log>/<n>`, so that two histories never share a name.
+    /// a resumption or new keys `strongroom/<log>/<n>`, so that two histories never share a name.
     pub fn origin(&self) -> String {
         origin(self.log, self.resumptions)
     }

@@ -82,6 +82,12 @@ pub struct ProposalContext {
     pub opened_at: Head,
 }
 
+/// What the server signs when it sends entries to a signer. No checkpoint begins like this, because a checkpoint's first
+/// line is the log's name.
+pub fn head(log: LogId, name_number: u32, head: Head) -> String {
+    format!("Strongroom log head, version 1\n\nLog: {log}\nName: {name_number}\nEntry: {head}\n")
+}
+
 /// Whether `key` is an Ed25519 public key that is not of small order (RFC 8032 §5.1.3).
 pub fn is_public_key(key: &Bytes) -> bool {
     key.array()

@@ -209,6 +209,46 @@ fn a_quorum_adds_replaces_and_removes_outside_witnesses() {
     assert_eq!(charter_in_force(&book).witnesses(), signers);
 }
 
+pub(crate) fn new_log_keys() -> PeopleChange {
+    let log_key = public(&witness_key_of(9));
+    PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44: Bytes(vec![0x77; 1312]) }
+}
+
+#[test]
+fn new_log_keys_give_the_log_its_next_name() {
+    let mut book = Book::with_officers();
+    change(&mut book, 1, new_log_keys());
+    let verifier = charter_in_force(&book).log_verifier().unwrap();
+    assert_eq!(verifier.origin().as_str(), format!("strongroom/{LOG}/1"));
+    let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
+    assert_eq!(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, new_log_keys());
+}
+
+#[test]
+fn both_log_keys_must_be_new_and_valid() {
+    let book = Book::with_officers();
+    let charter = charter_in_force(&book);
+    let ed25519 = public(&witness_key_of(9));
+    let ml_dsa_44 = Bytes(vec![0x77; 1312]);
+    let refuses = |ed25519: &Bytes, ml_dsa_44: &Bytes, rule| {
+        let log_key = ed25519.clone();
+        let log_key_ml_dsa_44 = ml_dsa_44.clone();
+        refused(&book, PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 }, rule);
+    };
+    refuses(&charter.log_key, &ml_dsa_44, Rule::PeopleChange);
+    refuses(&ed25519, &charter.log_key_ml_dsa_44, Rule::PeopleChange);
+    refuses(&Bytes(vec![0; 31]), &ml_dsa_44, Rule::CharterInvalid);
+    refuses(&ed25519, &Bytes(vec![0x77; 1311]), Rule::CharterInvalid);
+    // These are the keys of a witness and of an approver.
+    refuses(&public(&witness_key_of(1)), &ml_dsa_44, Rule::CharterInvalid);
+    refuses(&public(&key_of(ANN.0)), &ml_dsa_44, Rule::ApprovalKeyInvalid);
+}
+
+#[test]
+fn log_keys_stay_while_a_proof_of_reserves_is_open() {
+    refused(&crate::reserves::looked_at(), new_log_keys(), Rule::ReservesState);
+}
+
 fn machine(roles: &[Role]) -> Machine {
     Machine {
         id: BOT,

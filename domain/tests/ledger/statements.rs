@@ -5,7 +5,7 @@ use crate::{
     book::*,
     commands::{frost_plan, txid},
     golden::same_text,
-    governance::{proposal_id, propose},
+    governance::{new_log_keys, proposal_id, propose},
     institution::*,
     names::*,
 };
@@ -175,6 +175,7 @@ fn statements_about_people_name_them_and_their_rights() {
         PeopleChange::EnrolMachine(machine),
         PeopleChange::ChangeGovernance(governance),
         PeopleChange::ChangeWitnesses(witnessing),
+        new_log_keys(),
     ] {
         let name = format!("approve-{}.v1.txt", change.name());
         same_text(&name, &asks(&mut Book::with_officers(), Subject::People(change)));

@@ -3,13 +3,14 @@
 //! `strongroom/<log>/<number>`. A checkpoint of entries that were given up has the old name, and is
 //! refused instead of being reported as a fork. A checkpoint of another log proves nothing either.
 
-use crate::book::{Book, bytes, find, house, live, read, run};
+use crate::book::{Book, agree, bytes, find, house, live, read, run};
 use crate::witnesses::{cosigned, cosigned_for, policy, policy_for, tree};
 use crate::world::{APPROVERS, ETH, LOG, World};
 use ed25519_dalek::{Signer as _, SigningKey};
 use strongroom_domain::{
     Bytes, Command, Digest, Head,
-    charter::{LogResumed, Resumption, ResumptionSignature},
+    charter::{LogResumed, PeopleChange, Resumption, ResumptionSignature},
+    proposal::Subject,
     statement,
 };
 use strongroom_ledger::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
@@ -220,4 +221,33 @@ async fn a_checkpoint_of_another_log_is_refused_and_no_fork() {
             }
         }
     }
+}
+
+#[tokio::test]
+async fn replaced_keys_sign_for_no_later_entry() {
+    let directory = tempfile::tempdir().unwrap();
+    let log = directory.path().join("log.db");
+    let mut world = house(&log);
+    world.found().await;
+    let origin = KeyName::new(&format!("strongroom/{LOG}/1")).unwrap();
+    let new_keys = LogKeys::from_seeds(&origin, &[0xa1; 32], &[0xa2; 32]).unwrap();
+    let verifier = new_keys.verifier();
+    let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
+    let change = PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 };
+    agree(&mut world, Subject::People(change)).await;
+    drop(world);
+    let book = Book { directory, log };
+    let pairs = book.pairs();
+    let before = find(&pairs, "charter.people-changed");
+    let renewed = Resumed { book, abandoned: Vec::new(), continued: Vec::new(), common: before };
+    let check = |keys: &LogKeys, size: usize| {
+        let note = cosigned_for(keys, tree(&pairs[..size]), [1, 2, 3]);
+        let (code, output) = renewed.checked("verify", &pairs, &note, &policy_for(keys));
+        assert_eq!(renewed.checked_by_script().0, code == 0, "{output}");
+        code
+    };
+    let old_keys = keys(&format!("strongroom/{LOG}"));
+    assert_eq!(check(&old_keys, before), 0);
+    assert_eq!(check(&old_keys, before + 1), i32::from(Fault::BadCheckpoint.exit_code()));
+    assert_eq!(check(&new_keys, before + 1), 0);
 }

@@ -16,7 +16,7 @@ use rustls::{
     version::TLS13,
 };
 use strongroom_domain::Digest;
-use strongroom_domain::charter::{self, Enrolment};
+use strongroom_domain::charter::{self, Enrolment, LogPin};
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;
 use strongroom_signer::order::{Signer, SignerParts};
@@ -51,37 +51,32 @@ impl Coordinator {
     }
 }
 
-fn run(arguments: &[&str]) -> String {
-    let done = Command::new(PROGRAM).args(arguments).output().unwrap();
+/// Runs a command of the signer that has this folder.
+fn run(folder: &Path, arguments: &[&str]) {
+    let mut command = Command::new(PROGRAM);
+    command.args(arguments).args(["--config", "signer.toml"]).current_dir(folder);
+    let done = command.output().unwrap();
     assert!(done.status.success(), "{}", String::from_utf8_lossy(&done.stderr));
-    String::from_utf8(done.stdout).unwrap()
 }
 
 impl Process {
-    /// Creates a signer with its `init` command.
-    pub(crate) fn make(root: &Path, number: usize, coordinator: &Coordinator) -> Self {
-        let folder = root.join(format!("signer-{number}"));
+    /// Creates a signer with its `setup` command.
+    pub(crate) fn make(root: &Path, number: usize) -> Self {
+        let folder = std::path::absolute(root).unwrap().join(format!("signer-{number}"));
         fs::create_dir(&folder).unwrap();
         let passphrase = folder.join("passphrase");
         fs::write(&passphrase, "of a bench alone\n").unwrap();
         fs::set_permissions(&passphrase, fs::Permissions::from_mode(0o600)).unwrap();
-        fs::write(folder.join("coordinator.pem"), coordinator.certificate.pem()).unwrap();
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let settings = format!(
-            "listen = \"127.0.0.1:{port}\"\ndata = \"{}\"\nserver_certificate = \"{}\"\n\
+            "listen = \"127.0.0.1:{port}\"\ndata = \"{}\"\n\
              [sealing]\npassphrase_file = \"{}\"\n",
             folder.join("data").display(),
-            folder.join("coordinator.pem").display(),
             passphrase.display(),
         );
         fs::write(folder.join("signer.toml"), settings).unwrap();
-        let made = Self { folder, port, child: None };
-        let data = made.data();
-        let passphrase = passphrase.to_str().unwrap().to_owned();
-        let name = format!("signer-{number}");
-        let data = data.to_str().unwrap();
-        run(&["init", "--name", &name, "--data", data, "--passphrase-file", &passphrase]);
-        made
+        run(&folder, &["setup", &format!("signer-{number}")]);
+        Self { folder, port, child: None }
     }
 
     fn data(&self) -> PathBuf {
@@ -108,9 +103,9 @@ impl Process {
         }
     }
 
-    pub(crate) fn pin(&self, genesis: Digest) {
-        let data = self.data();
-        run(&["pin", "--data", data.to_str().unwrap(), "--genesis", &genesis.to_string()]);
+    pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {
+        let pin = LogPin { genesis, server: Digest::of(coordinator.certificate.der()) };
+        run(&self.folder, &["pin", &pin.to_string()]);
     }
 
     /// Starts the process and connects to it.

@@ -39,14 +39,13 @@ impl World {
     /// Founds a log that begins at `time`, and starts its signers.
     pub(crate) fn found(root: &Path, holders: u16, at: Where, time: Timestamp) -> Self {
         let coordinator = Coordinator::new();
-        let mut processes: Vec<_> = (1..=usize::from(holders))
-            .map(|number| Process::make(root, number, &coordinator))
-            .collect();
+        let mut processes: Vec<_> =
+            (1..=usize::from(holders)).map(|number| Process::make(root, number)).collect();
         let forge = Forge::found(processes.iter().map(Process::enrolment).collect(), time);
         let genesis = forge.genesis();
         let mut peers = Vec::new();
         for process in &mut processes {
-            process.pin(genesis);
+            process.pin(genesis, &coordinator);
             peers.push(match at {
                 Where::Processes => Peer::Process(Box::new(process.start(&coordinator))),
                 Where::Here => Peer::Here(Box::new(process.here(genesis))),
@@ -115,7 +114,7 @@ impl World {
         let checkpoint = self.forge.counting();
         self.checkpoint_cost += meter.stop();
         self.sent_until = self.forge.head().position;
-        vec![Order::Extend { entries }, cosign, Order::Checkpoint { checkpoint }]
+        vec![Order::Extend { entries, signed_head: None }, cosign, Order::Checkpoint { checkpoint }]
     }
 
     /// Like [`Self::updates`], without cosigning, because its proof takes long in a long log.
@@ -123,7 +122,7 @@ impl World {
         let entries = self.forge.after(self.sent_until).to_vec();
         self.sent_until = self.forge.head().position;
         let checkpoint = self.forge.counting();
-        vec![Order::Extend { entries }, Order::Checkpoint { checkpoint }]
+        vec![Order::Extend { entries, signed_head: None }, Order::Checkpoint { checkpoint }]
     }
 
     /// Sends restarted signers the latest checkpoint.
@@ -158,7 +157,7 @@ impl World {
         while self.forge.head().position.get() - self.sent_until.get() > 2000 {
             let entries = self.forge.after(self.sent_until)[..1000].to_vec();
             self.sent_until = Position::new(self.sent_until.get() + 1000).unwrap();
-            for reply in self.ask_all(&Order::Extend { entries }) {
+            for reply in self.ask_all(&Order::Extend { entries, signed_head: None }) {
                 assert!(matches!(reply, Reply::Status { .. }), "{reply:?}");
             }
         }

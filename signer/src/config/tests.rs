@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use super::{Config, Sealing};
 
 fn read(rest: &str) -> Result<Sealing, String> {
-    let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\nserver_certificate = 'c'\n";
+    let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
     let config = toml::from_str::<Config>(&format!("{fixed}{rest}"));
     config.map(|config| config.sealing).map_err(|error| error.to_string())
 }

@@ -3,7 +3,7 @@
 
 use std::{
     io::{Write, stdout},
-    path::{Path, PathBuf},
+    path::Path,
 };
 
 use clap::Args;
@@ -17,14 +17,13 @@ use strongroom_signer::{
     shares::ShareName,
 };
 
-use super::OpenedSigner;
+use super::{OpenedSigner, files::SignerConfigFile};
 use crate::Failure;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// `signer.toml`
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
     /// The wallet's id
     #[arg(long)]
     wallet: WalletId,
@@ -51,7 +50,7 @@ pub(crate) fn address(
         (None, Some(address)) => AddressQuery::Text(address),
         (None, None) => return Err("add --index or --address".into()),
     };
-    let opened = OpenedSigner::open(&arguments.config, pinned_genesis)?;
+    let opened = OpenedSigner::open(arguments.file.read_as_owner()?, pinned_genesis)?;
     let state = opened.audited.state();
     let wallet = WalletKey::of(state, arguments.wallet)?;
     let own_public_key = public_key(&opened, wallet.key, wallet.active)?;

@@ -18,14 +18,13 @@ use strongroom_signer::{
     shares::ShareName,
 };
 
-use super::{OpenedSigner, now, typing};
+use super::{OpenedSigner, files::SignerConfigFile, now, typing};
 use crate::Failure;
 
 #[derive(Args)]
 pub(crate) struct Arguments {
-    /// `signer.toml`
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
     /// The key's id
     #[arg(long)]
     key: KeyId,
@@ -54,7 +53,8 @@ pub(crate) fn backup(
     if arguments.to_files.is_none() && !is_at_terminal {
         return Err("run this at a terminal to see the pieces, or add --to-files".into());
     }
-    let opened = OpenedSigner::open(&arguments.config, pinned_genesis)?;
+    // Root stays root, because the output goes to a folder that the signer's user may not write to.
+    let opened = OpenedSigner::open(arguments.file.read()?, pinned_genesis)?;
     let active = opened.active(arguments.key)?;
     let share = held_share(&opened, arguments.key, active)?;
     let officers = u16::try_from(arguments.officers.len()).unwrap_or(u16::MAX);

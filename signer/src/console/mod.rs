@@ -4,10 +4,12 @@
 pub(crate) mod address;
 pub(crate) mod backup;
 mod cosigner_key;
+pub(crate) mod files;
 pub(crate) mod offline;
 mod proving;
 pub(crate) mod restore;
 pub(crate) mod sealing;
+pub(crate) mod setup;
 mod typing;
 pub(crate) mod visit;
 
@@ -34,10 +36,9 @@ impl OpenedSigner {
     /// Unlocks the signer's keys, and verifies its copy of the log. `read_genesis` reads the genesis that the
     /// operator pinned in the signer's folder.
     pub(crate) fn open(
-        config: &Path,
+        config: Config,
         read_genesis: fn(&Path) -> Result<Digest, Failure>,
     ) -> Result<Self, Failure> {
-        let config = Config::read(config)?;
         let genesis = read_genesis(&config.data)?;
         let stores = config.key_stores()?;
         let (identity, sealer) = unlocking::unlock_now(&config, &stores)?;

@@ -23,14 +23,13 @@ use strongroom_signer::{
     shares::ShareName,
 };
 
-use super::{OpenedSigner, backup::held_share, now, typing};
+use super::{OpenedSigner, backup::held_share, files::SignerConfigFile, now, typing};
 use crate::Failure;
 
 #[derive(Args)]
 pub(crate) struct RestoreArguments {
-    /// `signer.toml`
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
     /// The key's id
     #[arg(long)]
     key: KeyId,
@@ -38,9 +37,8 @@ pub(crate) struct RestoreArguments {
 
 #[derive(Args)]
 pub(crate) struct DrillArguments {
-    /// `signer.toml`
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
     /// The key's id
     #[arg(long)]
     key: KeyId,
@@ -56,7 +54,7 @@ pub(crate) fn restore(
     arguments: &RestoreArguments,
     pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
 ) -> Result<(), Failure> {
-    let opened = OpenedSigner::open(&arguments.config, pinned_genesis)?;
+    let opened = OpenedSigner::open(arguments.file.read_as_owner()?, pinned_genesis)?;
     // Locks the journal, so the signer can't be running.
     let _journal = Consumptions::open(&opened.config.data.join("journal"))?;
     let active = opened.active(arguments.key)?;
@@ -126,7 +124,8 @@ pub(crate) fn drill(
     arguments: &DrillArguments,
     pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
 ) -> Result<(), Failure> {
-    let opened = OpenedSigner::open(&arguments.config, pinned_genesis)?;
+    // Root stays root, because the output goes to a folder that the signer's user may not write to.
+    let opened = OpenedSigner::open(arguments.file.read()?, pinned_genesis)?;
     let active = opened.active(arguments.key)?;
     let me = SignerId(opened.identity.signer());
     let backup = active.backups.get(&me).filter(|backup| backup.epoch == active.epoch);

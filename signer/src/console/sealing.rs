@@ -9,21 +9,21 @@ use clap::Args;
 use strongroom_keystore::Sealing;
 use strongroom_signer::{config::Config, resealing};
 
+use super::files::SignerConfigFile;
 use crate::Failure;
 
 #[derive(Args)]
 pub(crate) struct ResealArguments {
-    /// The present `signer.toml`, whose `[sealing]` names the old key
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
     /// The future `signer.toml`, whose `[sealing]` names the new key
     #[arg(long)]
     to: PathBuf,
 }
 
 pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
-    let from = Config::read(&arguments.config)?;
     let to = Config::read(&arguments.to)?;
+    let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
     let files = resealing::reseal(&from, &to)?;
     let to = arguments.to.display();
@@ -33,13 +33,12 @@ pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
 
 #[derive(Args)]
 pub(crate) struct WrappingKeyArguments {
-    /// `signer.toml`, whose `[sealing] token_key` names the key
-    #[arg(long)]
-    config: PathBuf,
+    #[command(flatten)]
+    file: SignerConfigFile,
 }
 
 pub(crate) fn create_wrapping_key(arguments: &WrappingKeyArguments) -> Result<(), Failure> {
-    let config = Config::read(&arguments.config)?;
+    let config = arguments.file.read_as_owner()?;
     let Sealing::Token(label) = &config.sealing else {
         return Err("signer.toml has no token_key in [sealing]".into());
     };

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_chains::Exclusion;
 use strongroom_domain::{
     Bytes, Digest, Head, Refusal, Rule, Timestamp, TransferId, charter::LogResumed,
-    wallet::SingleUse,
+    protocol::SignedHead, wallet::SingleUse,
 };
 
 use crate::{
@@ -53,6 +53,8 @@ pub enum Record {
     Marked(Mark),
     /// Custodians visited this offline signer, and may have taken its answers.
     Visited(FinishedVisit),
+    /// The server's signature for an entry that is on disk.
+    SignedHead(SignedHead),
 }
 
 /// A Merkle tree that this signer cosigned.
@@ -115,6 +117,10 @@ struct Reading {
     newest: u64,
     /// The last mark that was written.
     marked: Option<Mark>,
+    /// The server's newest signature for a verified entry.
+    signed_head: Option<SignedHead>,
+    /// The entry of the last signature that was written.
+    written_signed_head: Option<Head>,
 }
 
 /// The journal's records as far as orders need them. Orders see a change here before it is on disk.
@@ -178,12 +184,14 @@ impl Consumptions {
         let mut remembered = Remembered::default();
         let mut cosigned = None;
         let mut resumed = None;
+        let mut signed_head = None;
         let mut known_arrivals = KnownArrivals::default();
         for record in opened.records {
             known_arrivals.latest = known_arrivals.latest.max(time_of(&record));
             match record {
                 Record::Verified(head) => remembered.acknowledge(head),
                 Record::Cosigned(tree) => cosigned = Some(tree),
+                Record::SignedHead(signed) => signed_head = Some(signed),
                 Record::Arrived(arrival) => known_arrivals.arrivals.push(arrival),
                 Record::Marked(mark) => known_arrivals.marks.push(mark),
                 Record::Resumed(certificate) => {
@@ -194,6 +202,7 @@ impl Consumptions {
                     known_arrivals.arrivals.clear();
                     remembered.acknowledged = from;
                     cosigned = None;
+                    signed_head = None;
                     resumed = Some(certificate);
                 }
                 Record::Banned(banned) => drop(remembered.banned.insert(banned)),
@@ -209,7 +218,9 @@ impl Consumptions {
         }
         let remembered = Mutex::new(remembered);
         let cosigned = Mutex::new(cosigned);
-        let reading = Mutex::default();
+        let written_signed_head = signed_head.as_ref().map(|signed| signed.head);
+        let reading =
+            Mutex::new(Reading { signed_head, written_signed_head, ..Reading::default() });
         Ok(Self { journal: opened.journal, remembered, cosigned, resumed, known_arrivals, reading })
     }
 
@@ -239,6 +250,7 @@ impl Consumptions {
             .chain(self.known_arrivals.arrivals.iter().copied().map(Record::Arrived))
             .chain(self.known_arrivals.marks.iter().copied().map(Record::Marked))
             .chain(self.cosigned().clone().map(Record::Cosigned))
+            .chain(self.signed_head().map(Record::SignedHead))
             .chain([Record::Verified(remembered.acknowledged)])
             .collect()
     }
@@ -256,13 +268,23 @@ impl Consumptions {
         reading.newest = newest;
     }
 
+    /// Keeps the server's signature for the last verified entry. The journal records it with the next head.
+    pub fn keep_signed_head(&self, signed_head: SignedHead) {
+        self.reading.lock().unwrap_or_else(PoisonError::into_inner).signed_head = Some(signed_head);
+    }
+
+    /// The server's newest signature for a verified entry.
+    pub fn signed_head(&self) -> Option<SignedHead> {
+        self.reading.lock().unwrap_or_else(PoisonError::into_inner).signed_head.clone()
+    }
+
     /// Records that witnesses had cosigned these entries by then. If it is lost in a crash, waiting
     /// times get longer.
     pub fn record_mark(&self, mark: Mark) -> Result<(), JournalError> {
         self.journal.append_durable(&[Record::Marked(mark)])
     }
 
-    /// The record of the verified head, after a mark if one is due. With `is_last` the signer is being
+    /// The record of the verified head, after a mark if one is due and the server's signature. With `is_last` the signer is being
     /// closed, so its last entries get a mark at once.
     fn head_records(&self, head: Head, is_last: bool) -> Vec<Record> {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
@@ -285,7 +307,17 @@ impl Consumptions {
         };
         let mark = mark.filter(is_due);
         reading.marked = mark.or(reading.marked);
-        mark.map(Record::Marked).into_iter().chain([Record::Verified(head)]).collect()
+        let mut records = mark.map(Record::Marked).into_iter().collect::<Vec<_>>();
+        // A later entry may not be on disk. After a crash this signer would demand an entry that it can't deliver.
+        if let Some(signed) = reading.signed_head.clone()
+            && signed.head.position <= head.position
+            && reading.written_signed_head != Some(signed.head)
+        {
+            reading.written_signed_head = Some(signed.head);
+            records.push(Record::SignedHead(signed));
+        }
+        records.push(Record::Verified(head));
+        records
     }
 
     /// Records further arrival times. If they are lost in a crash, waiting times get longer, never
@@ -296,6 +328,11 @@ impl Consumptions {
         }
         let records: Vec<_> = arrivals.into_iter().map(Record::Arrived).collect();
         self.journal.append_durable(&records)
+    }
+
+    /// Fails if a write to the journal has failed.
+    pub fn check_writable(&self) -> Result<(), JournalError> {
+        self.journal.running()
     }
 
     /// The last head in the journal. The log copy must reach it.
@@ -457,6 +494,7 @@ const fn time_of(record: &Record) -> Timestamp {
         | Record::Abstained(_)
         | Record::Cosigned(_)
         | Record::Resumed(_)
+        | Record::SignedHead(_)
         | Record::Banned(_) => Timestamp::EPOCH,
     }
 }

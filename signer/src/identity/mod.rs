@@ -15,13 +15,14 @@ use rustls::{
 };
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
+use strongroom_domain::charter;
 use strongroom_ledger::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
     DurableFileError, Existing, KeySource, SealError, Sealer, Secret, SecretText,
     hd::{Curve, ExtendedKey, HARDENED, Words},
     write_durably,
 };
-use strongroom_signer_connection::{TLS_NAME, server_config};
+use strongroom_signer_connection::{TLS_NAME, accept_if, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -31,7 +32,7 @@ use crate::sealing::{MessageError, SealingKey};
 pub(crate) const FILE: &str = "identity.sealed";
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
 /// The file with the signer's public data, which people add to the charter.
-const ENROLMENT_FILE: &str = "enrolment.json";
+pub const ENROLMENT_FILE: &str = "enrolment.json";
 /// The common name of a certificate has room for no more (RFC 5280, appendix A).
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
@@ -53,12 +54,27 @@ pub struct Enrolment {
     pub link: Option<Link>,
 }
 
+impl Enrolment {
+    /// The digits that `strongroom charter show` prints for this signer.
+    pub fn card_digits(&self) -> Result<String, serde_json::Error> {
+        let link = self.link.as_ref();
+        let enrolment: charter::Enrolment = serde_json::from_value(serde_json::json!({
+            "id": self.signer,
+            "identity_key": self.identity_key,
+            "sealing_key": self.sealing_key,
+            "tls_certificate_sha256": link.map(|link| &link.tls_certificate_sha256),
+            "witness_key": link.map(|link| &link.witness_key),
+        }))?;
+        Ok(enrolment.card_digits())
+    }
+}
+
 /// How the server recognises a signer, and how others recognise its cosignatures.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
-    /// The TLS certificate in PEM. The server accepts no other one.
+    /// The TLS certificate in PEM.
     pub tls_certificate: String,
-    /// SHA-256 of the certificate's DER in hexadecimal, to compare over the telephone.
+    /// SHA-256 of the certificate's DER in hexadecimal. The server accepts no other certificate.
     pub tls_certificate_sha256: String,
     /// Ed25519 public key in hexadecimal. Verifies cosignatures of checkpoints.
     pub witness_key: String,
@@ -244,14 +260,16 @@ impl Identity {
         &self.certificate
     }
 
-    /// The signer's TLS configuration. Only a client with the certificate `pinned` can connect.
+    /// The signer's TLS configuration. A client can connect only if `is_pinned` holds for the
+    /// SHA-256 of its certificate.
     pub fn tls_config(
         &self,
-        pinned: CertificateDer<'static>,
+        is_pinned: impl Fn(strongroom_domain::Digest) -> bool + Send + Sync + 'static,
     ) -> Result<Arc<ServerConfig>, rustls::Error> {
         let key: PrivateKeyDer<'static> =
             PrivatePkcs8KeyDer::from(self.tls_key.expose().to_vec()).into();
-        server_config(self.certificate.clone(), key, pinned)
+        let accept = accept_if(move |shown| is_pinned(strongroom_domain::Digest::of(shown)));
+        listening(self.certificate.clone(), key, accept)
     }
 
     fn link(&self, pem: String) -> Link {
@@ -308,7 +326,8 @@ impl Identity {
     }
 }
 
-fn check_name(name: &str) -> Result<(), IdentityError> {
+/// Refuses a name that could mislead a reader, or that isn't a file's name.
+pub fn check_name(name: &str) -> Result<(), IdentityError> {
     let is_allowed = |character: char| character.is_alphanumeric() || " .-".contains(character);
     if name.is_empty() || name.len() > MAX_NAME || !name.chars().all(is_allowed) {
         return Err(IdentityError::Name);

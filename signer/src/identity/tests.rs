@@ -47,10 +47,7 @@ fn an_offline_signer_is_its_seed_words() {
     let (identity, _) = Identity::open(home.path(), &passphrase()).unwrap();
     assert_eq!(identity.signer(), enrolment.signer);
     assert_eq!(hex::encode(identity.identity_key()), enrolment.identity_key);
-    assert!(
-        identity.tls_config(CertificateDer::from(Vec::new())).is_err(),
-        "it can never be connected"
-    );
+    assert!(identity.tls_config(|_| true).is_err(), "it can never be connected");
     assert_eq!(enrolment.link, None);
     let written = fs::read_to_string(home.path().join("enrolment.json")).unwrap();
     assert!(!written.contains("tls_certificate") && !written.contains("witness_key"), "{written}");

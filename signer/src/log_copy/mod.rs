@@ -8,7 +8,7 @@
 
 use std::{
     fs::{File, OpenOptions},
-    io::{self, BufReader, Write},
+    io::{self, BufReader, Seek as _, SeekFrom, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
@@ -19,6 +19,11 @@ use strongroom_ledger::{
 };
 use strongroom_secrets::sync_directory;
 use thiserror::Error;
+
+/// The maximum number of entries in a page of the copy.
+const PAGE_ENTRIES: u64 = 512;
+/// A page ends with the entry that makes it longer than this, so that it fits into one message.
+const MAX_PAGE_BYTES: u64 = 2 * 1024 * 1024;
 
 #[derive(Debug, Error)]
 pub enum LogCopyError {
@@ -45,7 +50,7 @@ pub enum LogCopyError {
     #[error("entry {position} of the log copy is invalid: {why}")]
     RefusedEntry { position: u64, why: String },
     /// A write failed earlier, so nobody knows what is on disk.
-    #[error("the log copy stopped after a failed write: restart the signer")]
+    #[error("the log copy stopped after a failed write: check the disk, and restart the signer")]
     Stopped,
 }
 
@@ -54,10 +59,31 @@ pub struct LogCopy {
     path: PathBuf,
     file: File,
     chain: Chain,
+    offsets: Offsets,
     /// Verified entries that are not on disk yet.
     staged: Writer<Vec<u8>>,
     /// Whether a write has failed.
     stopped: bool,
+}
+
+/// The places of some entries in the file, so that a page is found without reading everything before it.
+#[derive(Default)]
+struct Offsets {
+    /// The beginning of the first entry, and of every [`PAGE_ENTRIES`]th one after it.
+    pages: Vec<u64>,
+    entries: u64,
+    /// The end of the last entry.
+    end: u64,
+}
+
+impl Offsets {
+    fn push(&mut self, entry: &[u8], payload: &[u8]) {
+        if self.entries.is_multiple_of(PAGE_ENTRIES) {
+            self.pages.push(self.end);
+        }
+        self.entries = self.entries.saturating_add(1);
+        self.end = self.end.saturating_add(bytes_on_disk(entry, payload));
+    }
 }
 
 pub struct Opened {
@@ -91,7 +117,7 @@ impl LogCopy {
         let mut reader = Reader::new(BufReader::new(&mut file));
         let mut chain = Chain::start();
         let mut pair = Pair::default();
-        let mut end = 0_u64;
+        let mut offsets = Offsets::default();
         loop {
             let verified = match reader.read(&mut pair) {
                 Ok(false) => break,
@@ -110,8 +136,9 @@ impl LogCopy {
             if position == acknowledged.position && chain.head() != acknowledged {
                 return Err(LogCopyError::Forked { actual: chain.head(), acknowledged });
             }
-            end = end.saturating_add(bytes_on_disk(&pair));
+            offsets.push(&pair.entry, &pair.payload);
         }
+        let end = offsets.end;
         if chain.head().position < acknowledged.position {
             return Err(LogCopyError::Short { actual: chain.head(), acknowledged });
         }
@@ -120,7 +147,7 @@ impl LogCopy {
             file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
         }
         let staged = Writer::new(Vec::new());
-        let copy = Self { path: path.to_owned(), file, chain, staged, stopped: false };
+        let copy = Self { path: path.to_owned(), file, chain, offsets, staged, stopped: false };
         Ok(Opened { copy, cut })
     }
 
@@ -137,7 +164,7 @@ impl LogCopy {
             if !reader.read(&mut pair)? {
                 return Ok(0);
             }
-            end = end.saturating_add(bytes_on_disk(&pair));
+            end = end.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
         }
         // An unreadable entry was never acknowledged, so it can be removed.
         let is_continued = matches!(reader.read(&mut pair), Ok(true)) && pair.payload == continued;
@@ -147,6 +174,11 @@ impl LogCopy {
         }
         file.set_len(end).and_then(|()| file.sync_all()).map_err(failure("truncate", path))?;
         Ok(cut)
+    }
+
+    /// Fails if a write has failed, because then nobody knows what is on disk.
+    pub const fn running(&self) -> Result<(), LogCopyError> {
+        if self.stopped { Err(LogCopyError::Stopped) } else { Ok(()) }
     }
 
     /// The last verified entry, on disk or not.
@@ -162,9 +194,7 @@ impl LogCopy {
         entry: &'a [u8],
         payload: &[u8],
     ) -> Result<EntryRef<'a>, LogCopyError> {
-        if self.stopped {
-            return Err(LogCopyError::Stopped);
-        }
+        self.running()?;
         // Verified entries contain no newline, but a payload could.
         if payload.contains(&b'\n') {
             return Err(ExportError::Newline { line: 0 }.into());
@@ -177,15 +207,35 @@ impl LogCopy {
             self.stopped = true;
             return Err(error.into());
         }
+        self.offsets.push(entry, payload);
         Ok(parsed)
+    }
+
+    /// Reads a page of the entries on disk, beginning after the first `after`. It is empty only at the end.
+    pub fn page_after(&self, after: u64) -> Result<Vec<Pair>, LogCopyError> {
+        let index = usize::try_from(after / PAGE_ENTRIES).unwrap_or(usize::MAX);
+        let Some(offset) = self.offsets.pages.get(index) else { return Ok(Vec::new()) };
+        let mut file = File::open(&self.path).map_err(failure("open", &self.path))?;
+        file.seek(SeekFrom::Start(*offset)).map_err(failure("read", &self.path))?;
+        let mut page = Vec::new();
+        let mut bytes = 0_u64;
+        for (number, pair) in (0..PAGE_ENTRIES).zip(Reader::new(BufReader::new(file))) {
+            let pair = pair?;
+            if number >= after % PAGE_ENTRIES {
+                bytes = bytes.saturating_add(bytes_on_disk(&pair.entry, &pair.payload));
+                page.push(pair);
+            }
+            if bytes > MAX_PAGE_BYTES {
+                break;
+            }
+        }
+        Ok(page)
     }
 
     /// Writes all verified entries to disk. Returns the head that the journal may acknowledge.
     /// After a crash, opening keeps the complete ones.
     pub fn commit(&mut self) -> Result<Head, LogCopyError> {
-        if self.stopped {
-            return Err(LogCopyError::Stopped);
-        }
+        self.running()?;
         let staged = std::mem::replace(&mut self.staged, Writer::new(Vec::new())).finish()?;
         if staged.is_empty() {
             return Ok(self.head());
@@ -200,8 +250,8 @@ impl LogCopy {
 }
 
 /// The length of an entry and its payload. Each of the two lines ends with a line break.
-fn bytes_on_disk(pair: &Pair) -> u64 {
-    let bytes = pair.entry.len().saturating_add(pair.payload.len()).saturating_add(2);
+fn bytes_on_disk(entry: &[u8], payload: &[u8]) -> u64 {
+    let bytes = entry.len().saturating_add(payload.len()).saturating_add(2);
     u64::try_from(bytes).unwrap_or(u64::MAX)
 }
 

@@ -150,3 +150,29 @@ fn a_copy_whose_entries_break_the_rules_does_not_open() {
     let opened = LogCopy::open(&path, log.heads[2], |_, _, _| Err("no".into()));
     assert!(matches!(opened.err(), Some(LogCopyError::RefusedEntry { position: 1, .. })));
 }
+
+#[test]
+fn pages_have_every_entry_once() {
+    let folder = tempdir().unwrap();
+    let path = folder.path().join("log.jsonl");
+    let log = log(1100, "pages");
+    LogCopy::create(&path).unwrap();
+    // The copy knows the places of the first part from opening the file, and those of the second from writing it.
+    for part in log.pairs.chunks(600) {
+        let mut copy = LogCopy::open(&path, Head::EMPTY, |_, _, _| Ok(())).unwrap().copy;
+        for (entry, payload) in part {
+            copy.verify(entry, payload).unwrap();
+        }
+        let end = usize::try_from(copy.commit().unwrap().position.get()).unwrap();
+        let mut pairs = log.pairs[..7].to_vec();
+        loop {
+            let page = copy.page_after(pairs.len().try_into().unwrap()).unwrap();
+            if page.is_empty() {
+                break;
+            }
+            pairs.extend(page.into_iter().map(|pair| (pair.entry, pair.payload)));
+        }
+        assert_eq!(pairs, log.pairs[..end]);
+        assert!(copy.page_after(u64::MAX).unwrap().is_empty());
+    }
+}

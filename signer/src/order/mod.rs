@@ -28,7 +28,7 @@ use std::{
 
 use strongroom_domain::{
     Bytes, Refusal, Rule, SignerId, Timestamp,
-    protocol::{LogEntry, Order, Reply, Sealed, SignerBroadcast, Work},
+    protocol::{LogEntry, Order, Reply, Sealed, SignedHead, SignerBroadcast, Work},
 };
 use strongroom_keystore::pkcs11::{TimedToken, TokenError};
 use strongroom_ledger::TreeHead;
@@ -187,7 +187,11 @@ impl Signer {
     pub(crate) fn carry_out(&self, order: Order) -> Reply {
         let result = match order {
             Order::Status => Ok(self.status()),
-            Order::Extend { entries } => self.extend(&entries),
+            Order::Extend { entries, signed_head } => self.extend(&entries, signed_head),
+            Order::Read { after } => {
+                let entries = self.follower_mut().entries_after(after);
+                entries.map(|entries| Reply::Entries { entries }).map_err(OrderError::from)
+            }
             Order::BeginCeremony { key } => self.begin_ceremony(key),
             Order::Abstain { transfer } => self.abstain(transfer),
             Order::SignAlone { transfer, attempt } => self.sign_by_itself(transfer, attempt),
@@ -238,16 +242,32 @@ impl Signer {
 
     fn status(&self) -> Reply {
         let head = self.follower().head();
-        Reply::Status { signer: self.id, genesis: Some(self.genesis), head, now: self.now() }
+        let signed_head = self.consumptions.signed_head();
+        Reply::Status {
+            signer: self.id,
+            genesis: Some(self.genesis),
+            head,
+            signed_head,
+            now: self.now(),
+            version: env!("CARGO_PKG_VERSION").to_owned(),
+            free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
+        }
     }
 
     /// Verifies new entries of the log, and forgets the transfers that ended in them.
-    fn extend(&self, entries: &[LogEntry]) -> Result<Reply, OrderError> {
+    fn extend(
+        &self,
+        entries: &[LogEntry],
+        signed_head: Option<SignedHead>,
+    ) -> Result<Reply, OrderError> {
         let mut follower = self.follower_mut();
         let read_at = self.now();
         let extended = follower.extend(entries, read_at);
         // The follower is still locked, so no other order can write the new head to the journal without this time.
         self.consumptions.read(read_at, follower.arrivals().newest());
+        if let Some(signed_head) = signed_head.filter(|signed| follower.ends_with(signed)) {
+            self.consumptions.keep_signed_head(signed_head);
+        }
         let arrivals = follower.unwritten_arrivals();
         drop(follower);
         // If an entry is invalid, those before it were still applied, so their times are recorded first.
@@ -284,6 +304,17 @@ impl Signer {
             follower.stop("it panicked while it applied an entry");
             follower
         })
+    }
+
+    /// Fails if a write to the journal or to the copy of the log has failed. Then the process must end,
+    /// because only a new start finds out what is on disk. Call it after each order.
+    pub fn check_writable(&self) -> Result<(), StartError> {
+        self.consumptions.check_writable()?;
+        // No answer waits for an order that is changing the follower, because that order's caller checks, too.
+        if let Ok(follower) = self.follower.try_read() {
+            follower.check_writable()?;
+        }
+        Ok(())
     }
 
     /// Writes the last verified entries to disk before the process ends, and a snapshot if there are

@@ -317,9 +317,11 @@ fn describe_order(order: &Order) -> String {
             Work::Change { key, .. } => format!("change the shares of key {key}"),
             Work::Attempt { transfer, .. } => format!("sign transfer {transfer}"),
         },
-        Order::Status | Order::Extend { .. } | Order::Cosign { .. } | Order::Checkpoint { .. } => {
-            "read the log".to_owned()
-        }
+        Order::Status
+        | Order::Extend { .. }
+        | Order::Read { .. }
+        | Order::Cosign { .. }
+        | Order::Checkpoint { .. } => "read the log".to_owned(),
     }
 }
 
@@ -335,6 +337,7 @@ fn describe_reply(reply: &Reply) -> String {
         | Reply::EpochConfirmed { .. }
         | Reply::Signatures { .. }
         | Reply::Usable
+        | Reply::Entries { .. }
         | Reply::Cosigned { .. }
         | Reply::WitnessConflict { .. }
         | Reply::Covered { .. } => "done".to_owned(),

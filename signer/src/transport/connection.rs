@@ -9,6 +9,7 @@ use std::{
 };
 
 use rustls::{ServerConfig, ServerConnection};
+use strongroom_domain::Digest;
 use strongroom_signer_connection::{Frame, Inbox, encode};
 
 use super::server::Limits;
@@ -20,6 +21,8 @@ pub(super) struct Connection {
     socket: TcpStream,
     tls: Mutex<ServerConnection>,
     limits: Limits,
+    /// The SHA-256 of the certificate whose key the other side has proved to have.
+    pub(super) certificate: Digest,
 }
 
 pub(super) enum Incoming {
@@ -54,7 +57,10 @@ impl Connection {
             process(&mut tls, &socket)?;
         }
         flush(&mut tls, &socket)?;
-        Ok(Self { socket, tls: Mutex::new(tls), limits })
+        let shown = tls.peer_certificates().and_then(<[_]>::first);
+        let shown = shown.ok_or_else(|| io::Error::other("the client has no certificate"))?;
+        let certificate = Digest::of(shown);
+        Ok(Self { socket, tls: Mutex::new(tls), limits, certificate })
     }
 
     /// Waits for the next frames. The first byte must arrive within the idle limit, and the rest of

@@ -3,8 +3,10 @@
 
 mod connection;
 mod server;
+mod servers;
 
 pub use server::{Limits, Server, Stopper};
+pub use servers::PinnedServers;
 
 #[cfg(test)]
 mod tests;

@@ -18,7 +18,10 @@ use std::{
 use rustls::ServerConfig;
 use strongroom_signer_connection::{Frame, Inbox};
 
-use super::connection::{Connection, Incoming};
+use super::{
+    PinnedServers,
+    connection::{Connection, Incoming},
+};
 
 /// The pause between checks for new connections and for a stop. `accept` can't be interrupted
 /// without a connection to itself.
@@ -56,6 +59,7 @@ impl Default for Limits {
 pub struct Server {
     listener: TcpListener,
     tls: Arc<ServerConfig>,
+    servers: PinnedServers,
     limits: Limits,
     open: Arc<OpenConnections>,
 }
@@ -87,11 +91,12 @@ impl Server {
     pub fn bind(
         address: impl ToSocketAddrs,
         tls: Arc<ServerConfig>,
+        servers: PinnedServers,
         limits: Limits,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
-        Ok(Self { listener, tls, limits, open: Arc::default() })
+        Ok(Self { listener, tls, servers, limits, open: Arc::default() })
     }
 
     /// The address, with the real port if port 0 was requested.
@@ -161,6 +166,11 @@ impl Server {
         loop {
             match connection.receive(&mut inbox) {
                 Ok(Incoming::Frames(frames)) => {
+                    // Checked for each request, because a thief could keep a connection open for ever.
+                    if let Err(error) = self.servers.admit(connection.certificate) {
+                        tracing::warn!(%error, "closed a connection");
+                        break;
+                    }
                     for frame in frames {
                         let request = Request { connection: Arc::clone(&connection), frame };
                         if requests.send(request).is_err() {

@@ -17,10 +17,11 @@ use rustls::{
     sign::{CertifiedKey, SingleCertAndKey},
     version::{TLS12, TLS13},
 };
+use strongroom_domain::Digest;
 use strongroom_secrets::Secret;
 use strongroom_signer_connection::{HEADER, MAX_BODY, TLS_NAME, encode};
 
-use super::{Limits, Server};
+use super::{Limits, PinnedServers, Server};
 use crate::identity::Identity;
 
 /// A self-signed certificate and its key.
@@ -45,6 +46,7 @@ type Client = StreamOwned<ClientConnection, TcpStream>;
 struct Setting {
     identity: Identity,
     party: Party,
+    servers: PinnedServers,
     address: SocketAddr,
 }
 
@@ -96,9 +98,12 @@ fn with_server(
     Identity::create(home.path(), "signer", &passphrase).unwrap();
     let (identity, _) = Identity::open(home.path(), &passphrase).unwrap();
     let party = Party::new();
-    let tls = identity.tls_config(party.certificate.clone()).unwrap();
-    let server = Server::bind("127.0.0.1:0", tls, limits).unwrap();
-    let setting = Setting { identity, party, address: server.address().unwrap() };
+    let servers = PinnedServers::new(home.path());
+    servers.replace(Digest::of(&party.certificate)).unwrap();
+    let pinned = servers.clone();
+    let tls = identity.tls_config(move |certificate| pinned.contains(certificate)).unwrap();
+    let server = Server::bind("127.0.0.1:0", tls, servers.clone(), limits).unwrap();
+    let setting = Setting { identity, party, servers, address: server.address().unwrap() };
     let stopper = server.stopper();
     thread::scope(|scope| {
         scope.spawn(|| server.run(&handler));
@@ -182,6 +187,31 @@ fn only_the_pinned_certificate_gets_an_answer() {
         let thief = Party { certificate: setting.party.certificate.clone(), ..Party::new() };
         assert!(is_refused(setting.client_as(Some(&thief), &TLS13)));
         assert!(!is_refused(setting.client()));
+    });
+}
+
+#[test]
+fn an_old_certificate_counts_until_the_new_one_connects() {
+    with_server(quick(), echo, |setting| {
+        let renewed = Party::new();
+        setting.servers.add(Digest::of(&renewed.certificate)).unwrap();
+        // To show the new certificate without its key doesn't shut the old one out.
+        let thief = Party { certificate: renewed.certificate.clone(), ..Party::new() };
+        assert!(is_refused(setting.client_as(Some(&thief), &TLS13)));
+        assert!(!is_refused(setting.client()));
+        assert!(!is_refused(setting.client_as(Some(&renewed), &TLS13)));
+        assert!(is_refused(setting.client()));
+    });
+}
+
+#[test]
+fn a_replaced_certificate_loses_its_open_connection() {
+    with_server(quick(), echo, |setting| {
+        let mut client = setting.client();
+        ask(&mut client, 1, b"{}").unwrap();
+        answer(&mut client).unwrap();
+        setting.servers.replace(Digest::of(&Party::new().certificate)).unwrap();
+        assert!(is_refused(client));
     });
 }
 

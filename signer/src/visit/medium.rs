@@ -48,12 +48,12 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
     for line in 1.. {
         let Some(order) = read_order(&mut medium, line)? else { break };
         match order {
-            Order::Extend { entries } => {
+            Order::Extend { entries, .. } => {
                 let verified = signer.position();
                 let new = new_entries(verified, entries)?;
                 let count = u64::try_from(new.len()).unwrap_or(0);
                 summary.entries = summary.entries.saturating_add(count);
-                accept(signer, Order::Extend { entries: new })?;
+                accept(signer, Order::Extend { entries: new, signed_head: None })?;
             }
             order @ Order::Checkpoint { .. } => {
                 summary.refused = match accept(signer, order) {
@@ -66,6 +66,7 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
                 };
             }
             Order::Status
+            | Order::Read { .. }
             | Order::BeginCeremony { .. }
             | Order::Abstain { .. }
             | Order::SignAlone { .. }
@@ -133,6 +134,7 @@ fn accept(signer: &Signer, order: Order) -> Result<(), MediumError> {
         | Reply::EpochConfirmed { .. }
         | Reply::Signatures { .. }
         | Reply::Usable
+        | Reply::Entries { .. }
         | Reply::Cosigned { .. }
         | Reply::WitnessConflict { .. } => Ok(()),
     }

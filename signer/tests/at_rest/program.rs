@@ -11,8 +11,6 @@ use std::{
     time::{Duration, Instant},
 };
 
-use rcgen::{CertificateParams, KeyPair};
-
 use super::{vault::TestVault, write_private};
 
 const PASSPHRASE: &str = "canary-passphrase-5d1c7e20";
@@ -29,13 +27,10 @@ struct Home {
 struct Running(Child);
 
 impl Home {
-    /// Creates the passphrase file and the server's certificate.
+    /// Creates the passphrase file.
     fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
         write_private(&folder.path().join("passphrase"), PASSPHRASE);
-        let key = KeyPair::generate().unwrap();
-        let server = CertificateParams::new(Vec::new()).unwrap().self_signed(&key).unwrap();
-        fs::write(folder.path().join("server.pem"), server.pem()).unwrap();
         let port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         Self { folder, port }
     }
@@ -47,10 +42,9 @@ impl Home {
     /// Writes a settings file with this `[sealing]` table.
     fn settings(&self, name: &str, sealing: &str) -> PathBuf {
         let text = format!(
-            "listen = '127.0.0.1:{}'\ndata = '{}'\nserver_certificate = '{}'\n{sealing}",
+            "listen = '127.0.0.1:{}'\ndata = '{}'\n{sealing}",
             self.port,
             self.path("data").display(),
-            self.path("server.pem").display(),
         );
         fs::write(self.path(name), text).unwrap();
         self.path(name)
@@ -83,11 +77,9 @@ impl Home {
     }
 
     fn init(&self, settings: &Path) {
-        let data = self.path("data");
-        let settings = settings.display().to_string();
-        let data = data.to_str().unwrap();
-        self.done(&["init", "--data", data, "--name", "signer 1", "--config", &settings]);
-        self.done(&["pin", "--data", data, "--genesis", &"ab".repeat(32)]);
+        let settings = settings.to_str().unwrap();
+        self.done(&["setup", "signer 1", "--config", settings]);
+        self.done(&["pin", &format!("{0}:{0}", "ab".repeat(32)), "--config", settings]);
     }
 
     /// Starts the signer without waiting until it listens.
@@ -217,8 +209,7 @@ fn a_signer_needs_a_wrapping_key_that_the_operator_created() {
     let settings = settings.to_str().unwrap();
     let run =
         |words: &[&str]| home.command(words).env("SOFTHSM2_CONF", &configuration).output().unwrap();
-    let data = home.path("data");
-    let init = ["init", "--data", data.to_str().unwrap(), "--name", "s", "--config", settings];
+    let init = ["setup", "s", "--config", settings];
     let early = run(&init);
     assert!(!early.status.success(), "the signer must not create the key itself: {}", told(&early));
     let made = run(&["wrapping-key", "--config", settings]);

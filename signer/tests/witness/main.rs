@@ -12,6 +12,7 @@ mod cosigning;
 mod covering;
 #[path = "../../../tests/src/founding.rs"]
 mod founding;
+mod full_disk;
 mod resuming;
 mod snapshots;
 mod unreadable;

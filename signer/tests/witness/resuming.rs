@@ -44,7 +44,8 @@ fn a_rolled_back_log_is_followed_only_with_a_certificate() {
     let (world, mut log, certificate) = restored();
     log.grow(2);
     let signer = world.try_open().unwrap();
-    let fork = Order::Extend { entries: log.entries[log.entries.len() - 2..].to_vec() };
+    let fork =
+        Order::Extend { entries: log.entries[log.entries.len() - 2..].to_vec(), signed_head: None };
     refused(&ask(&signer, &fork), Rule::SignerLogFork);
     assert_eq!(ask(&signer, &log.cosign(0)), Reply::WitnessConflict { size: world.log.size() });
     // The certificate can't be applied while the signer runs.

@@ -53,7 +53,7 @@ fn whole(log: &Log) -> String {
 fn with(log: &Log, checkpoint: &str) -> String {
     let entries = log.entries.clone();
     let checkpoint = Order::Checkpoint { checkpoint: checkpoint.to_owned() };
-    lines(&[Order::Extend { entries }, checkpoint])
+    lines(&[Order::Extend { entries, signed_head: None }, checkpoint])
 }
 
 fn lines(orders: &[Order]) -> String {
@@ -372,9 +372,9 @@ fn a_time_lock_passes_while_nobody_visits() {
     assert_eq!(refusal.rule, Rule::TimeLock);
     let (before, after) = world.log.entries.split_at(then);
     let medium = lines(&[
-        Order::Extend { entries: before.to_vec() },
+        Order::Extend { entries: before.to_vec(), signed_head: None },
         Order::Checkpoint { checkpoint: seen },
-        Order::Extend { entries: after.to_vec() },
+        Order::Extend { entries: after.to_vec(), signed_head: None },
         Order::Checkpoint { checkpoint: world.log.witnessed(2) },
     ]);
     let visited = bring(&world, &medium, TWO, SIGN).0.unwrap();
@@ -485,14 +485,17 @@ fn what_a_damaged_medium_had_before_the_damage_stays_valid() {
     changed.payload = changed.payload.replacen(':', ": ", 1);
     let first = entries[..2].to_vec();
     let wrong = vec![changed];
-    let damaged = lines(&[Order::Extend { entries: first }, Order::Extend { entries: wrong }]);
+    let damaged = lines(&[
+        Order::Extend { entries: first, signed_head: None },
+        Order::Extend { entries: wrong, signed_head: None },
+    ]);
     let error = medium::read(&signer, damaged.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Refused { verified: 2, .. }), "{error}");
     // Half of a line.
     let whole = whole(&world.log);
     let error = medium::read(&signer, &whole.as_bytes()[..whole.len() / 4]).unwrap_err();
     assert!(matches!(error, MediumError::Damaged { line: 1, .. }), "{error}");
-    let gap = lines(&[Order::Extend { entries: entries[4..].to_vec() }]);
+    let gap = lines(&[Order::Extend { entries: entries[4..].to_vec(), signed_head: None }]);
     let error = medium::read(&signer, gap.as_bytes()).unwrap_err();
     assert!(matches!(error, MediumError::Gap { verified: 2, first: 5 }), "{error}");
     let read = medium::read(&signer, whole.as_bytes()).unwrap();

@@ -11,7 +11,7 @@ use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::{OpenError, Options};
 use crate::read::{ReadError, Record};
 
-/// Opening the log checks nothing. The database can also be a replica, which may lag behind its primary.
+/// Opening the log checks nothing. With one host, the database can also be a replica, which may lag behind its primary.
 pub struct PostgresAudit {
     db: PgConnection,
 }
@@ -20,7 +20,7 @@ impl PostgresAudit {
     /// Opens the log at `postgres://user@host:port/database`. The login must be a member of
     /// `strongroom_reader`. Of the options only the password file is used.
     pub async fn open_read_only(url: &str, options: &Options) -> Result<Self, OpenError> {
-        Ok(Self { db: Target::new(url, options)?.reader().await? })
+        Ok(Self { db: Target::find(url, options).await?.reader().await? })
     }
 
     /// The tree that the database claims to have.
@@ -67,7 +67,7 @@ impl RawLog for PostgresAudit {
         Box::pin(query::raw_after(&mut self.db, after, limit))
     }
 
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(query::outcomes(&mut self.db))
+    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+        Box::pin(query::outcomes(&mut self.db, after))
     }
 }

@@ -4,6 +4,7 @@
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Postgres, Row};
 
+use super::commit::replicated;
 use super::connections::Connections;
 use super::session::Target;
 use crate::key_values::{
@@ -12,10 +13,12 @@ use crate::key_values::{
 use crate::log::BoxFuture;
 use crate::open::{OpenError, Options};
 
-/// The time limits are short, because others wait for the locks of a server that stopped while it wrote.
+/// The time limits are short, because others wait for the locks of a server that stopped while it wrote. `commit.rs`
+/// needs the warnings.
 const SESSION: &str = "SET ROLE strongroom_sequencer; SET search_path = strongroom_state;
   SET default_transaction_isolation = 'read committed'; SET idle_session_timeout = 0;
-  SET idle_in_transaction_session_timeout = '5s'; SET lock_timeout = '10s';";
+  SET idle_in_transaction_session_timeout = '5s'; SET lock_timeout = '10s';
+  SET client_min_messages = warning;";
 
 pub(crate) struct PostgresKeyValues {
     connections: Connections,
@@ -23,7 +26,7 @@ pub(crate) struct PostgresKeyValues {
 
 impl PostgresKeyValues {
     pub(crate) async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
-        let target = Target::new(url, options)?;
+        let target = Target::find(url, options).await?;
         target.try_session(SESSION).await?;
         Ok(Self { connections: Connections::open(&target, options, SESSION).await? })
     }
@@ -62,7 +65,7 @@ impl KeyValues for PostgresKeyValues {
             let changes = sorted(changes)?;
             self.connections
                 .run::<_, KeyValuesError>(move |db| {
-                    Box::pin(async move { Ok(write(db, &changes).await?) })
+                    Box::pin(async move { Ok(replicated(Box::pin(write(db, &changes))).await?) })
                 })
                 .await
         })

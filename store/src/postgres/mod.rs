@@ -4,6 +4,7 @@
 
 mod audit;
 mod batch;
+mod commit;
 mod connections;
 mod key_values;
 mod payload;
@@ -74,7 +75,7 @@ impl PostgresLog {
     /// Verifies its last entries, its tree and its head. Fails immediately with
     /// [`OpenError::Locked`] if another session has the log.
     pub async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
-        let target = Target::new(url, options)?;
+        let target = Target::find(url, options).await?;
         let state = Arc::new(SequencerState::default());
         let (queue, requests) = mpsc::channel(options.queue.max(1));
         let (opened, answer) = oneshot::channel();
@@ -93,6 +94,11 @@ impl PostgresLog {
         let writing = Writing { queue: Some(queue), state, thread: Some(thread) };
         let readers = Arc::new(Connections::open(&target, options, READER).await?);
         Ok(Self { writing: Arc::new(writing), reading: Reading { readers, heads } })
+    }
+
+    /// Checks the URL and the password file, without connecting.
+    pub fn check_location(url: &str, options: &Options) -> Result<(), OpenError> {
+        Target::of_each_host(url, options).map(drop)
     }
 
     /// Like [`PostgresLog::open`], but waits up to `timeout` until the log is free and the
@@ -193,6 +199,10 @@ impl AppendLog for PostgresLog {
         let thread_ended = || has_ended().then(|| "its thread ended".to_owned());
         self.writing.state.stopped.get().cloned().or_else(thread_ended)
     }
+
+    fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
+        Box::pin(self.reading.readers.run(|db| Box::pin(query::commits_alone(db))))
+    }
 }
 
 impl SplitLog for PostgresLog {
@@ -213,7 +223,16 @@ impl ReadLog for Reading {
     ) -> BoxFuture<'_, Result<Vec<Record>, ReadError>> {
         // Taken before reading, because entries that are durable now must be found.
         let durable = self.head().position;
-        Box::pin(self.readers.run(move |db| Box::pin(query::read_from(db, from, limit, durable))))
+        let reading: BoxFuture<'_, Result<Vec<Record>, ReadError>> = Box::pin(
+            self.readers.run(move |db| Box::pin(query::read_from(db, from, limit, durable))),
+        );
+        Box::pin(async move {
+            let mut page = reading.await?;
+            // The database also shows a commit whose wait for the replica was cancelled.
+            let head = self.head().position;
+            page.retain(|record| record.entry.position <= head);
+            Ok(page)
+        })
     }
 
     fn outcome<'a>(
@@ -223,10 +242,22 @@ impl ReadLog for Reading {
     ) -> BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> {
         let caller = caller.to_owned();
         let key = key.to_owned();
-        Box::pin(
+        let reading: BoxFuture<'a, Result<Option<StoredOutcome>, ReadError>> = Box::pin(
             self.readers
                 .run(move |db| Box::pin(async move { query::outcome(db, &caller, &key).await })),
-        )
+        );
+        Box::pin(async move {
+            let outcome = reading.await?;
+            // Otherwise a repeated request would be confirmed although its commit has reached no replica.
+            if let Some(position) = outcome.as_ref().and_then(|outcome| outcome.position) {
+                let mut heads = self.heads.clone();
+                if heads.wait_for(|head| head.position >= position).await.is_err() {
+                    let reason = "it has stopped before this request was durable".to_owned();
+                    return Err(ReadError::Unavailable { reason });
+                }
+            }
+            Ok(outcome)
+        })
     }
 
     fn tiles<'a>(

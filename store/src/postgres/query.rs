@@ -117,9 +117,27 @@ pub(crate) async fn outcome(
     row.map(|row| outcome_from_row(&row, 0)).transpose()
 }
 
-pub(crate) async fn outcomes(db: &mut PgConnection) -> Result<Vec<RawOutcome>, ReadError> {
-    let sql = "SELECT caller, key, request_sha256, outcome, position FROM strongroom_log.outcomes";
-    let rows = sqlx::query(sql).fetch_all(db).await?;
+/// Returns `true` if commits wait for no replica.
+pub(crate) async fn commits_alone(db: &mut PgConnection) -> Result<bool, ReadError> {
+    let sql = "SELECT current_setting('synchronous_standby_names') = ''";
+    let (is_empty,): (bool,) = sqlx::query_as(sql).fetch_one(db).await?;
+    Ok(is_empty)
+}
+
+pub(crate) async fn outcomes(
+    db: &mut PgConnection,
+    after: Position,
+) -> Result<Vec<RawOutcome>, ReadError> {
+    let query = if after == Position::START {
+        sqlx::query(
+            "SELECT caller, key, request_sha256, outcome, position FROM strongroom_log.outcomes",
+        )
+    } else {
+        let sql = "SELECT caller, key, request_sha256, outcome, position
+          FROM strongroom_log.outcomes WHERE position > $1";
+        sqlx::query(sql).bind(integer(after.get()))
+    };
+    let rows = query.fetch_all(db).await?;
     let read = |row: &PgRow| {
         Ok(RawOutcome::of(row.try_get(0)?, row.try_get(1)?, outcome_from_row(row, 2)?))
     };

@@ -43,6 +43,8 @@ CREATE TABLE strongroom_log.outcomes (
   outcome        bytea NOT NULL,
   position       bigint CHECK (position >= 1),
   PRIMARY KEY (caller, key));
+-- With this index, a backup finds the new answers.
+CREATE INDEX outcomes_by_position ON strongroom_log.outcomes (position);
 
 -- The columns that postgres-es expects, so that programs which use it can read the log. A stream
 -- without an id, such as `charter`, has its name as the id. PostgreSQL has no text with the character

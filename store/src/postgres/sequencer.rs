@@ -16,6 +16,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::task::{JoinError, JoinHandle};
 
 use super::batch::{Answers, BatchRows, OutcomesByKey};
+use super::commit::replicated;
 use super::session::{LEASE, Target, close};
 use super::{SequencerState, query, tree};
 use crate::append::{AppendError, Appended};
@@ -122,8 +123,11 @@ impl Sequencer {
     ) -> Result<Self, OpenError> {
         let mut db = target.sequencer().await?;
         // Before the end of the log is verified, so that no earlier sequencer can append after it.
-        let (term,): (i64,) =
-            sqlx::query_as("SELECT strongroom_log.take_term()").fetch_one(&mut db).await?;
+        // Once the term has reached a replica, so has everything that earlier sequencers left.
+        let taking = replicated(Box::pin(take_term(&mut db)));
+        let taken = tokio::time::timeout(DATABASE_TIMEOUT, taking).await;
+        let silent = "PostgreSQL didn't commit within a minute: see whether it has a replica";
+        let term = taken.map_err(|_elapsed| OpenError::Unavailable(silent.to_owned()))??;
         let (head, time) = query::verify_tail(&mut db).await?;
         let tree = tree::reopen(&mut db).await?;
         let tip = Tip::new(head, time, tree);
@@ -302,7 +306,7 @@ impl Sequencer {
         let mut db = db.ok_or_else(|| Fatal::Bug("the session that writes is away"))?;
         let storing = tokio::spawn(async move {
             let storing = rows.store(&mut db, term, before, head, tree, &completed_hashes);
-            match tokio::time::timeout(DATABASE_TIMEOUT, storing).await {
+            match tokio::time::timeout(DATABASE_TIMEOUT, replicated(Box::pin(storing))).await {
                 Ok(Ok(true)) => Ok(db),
                 Ok(Ok(false)) => Err(Fatal::Fenced),
                 Ok(Err(error)) => Err(error.into()),
@@ -338,6 +342,11 @@ impl Sequencer {
         }
         Ok(())
     }
+}
+
+async fn take_term(db: &mut PgConnection) -> Result<i64, sqlx::Error> {
+    let (term,): (i64,) = sqlx::query_as("SELECT strongroom_log.take_term()").fetch_one(db).await?;
+    Ok(term)
 }
 
 fn send_answers(results: Results) {

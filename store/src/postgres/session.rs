@@ -9,7 +9,7 @@ use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Connection, Row};
 use strongroom_ledger::Position;
 
-use crate::location::LogLocation;
+use crate::location::{LogLocation, url_of_each_host};
 use crate::open::{OpenError, Options};
 use crate::password::Password;
 use crate::read::ReadError;
@@ -25,14 +25,16 @@ const SCHEMA: &str = include_str!("schema.sql");
 pub(crate) const LEASE: Duration = Duration::from_secs(10);
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long each of several hosts can take to say whether it is the primary.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Query plans are made while tables are still small, so these settings make them use indexes.
 const PLANNER_SETTINGS: &str = "SET plan_cache_mode = force_generic_plan; SET enable_seqscan = off;
   SET enable_hashjoin = off; SET enable_mergejoin = off; SET jit = off; SET work_mem = '32MB';";
-/// `idle_session_timeout` is the [`LEASE`].
+/// `idle_session_timeout` is the [`LEASE`]. `commit.rs` needs the warnings.
 const SEQUENCER: &str = "SET ROLE strongroom_sequencer; SET idle_session_timeout = '10s';
   SET statement_timeout = 0; SET lock_timeout = 0; SET tcp_keepalives_idle = 5;
-  SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3;";
+  SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3; SET client_min_messages = warning;";
 /// A reader may be idle for any time, whatever the database's default is.
 pub(crate) const READER: &str =
     "SET ROLE strongroom_reader; SET default_transaction_read_only = on;
@@ -58,16 +60,31 @@ pub(crate) struct Target {
 }
 
 impl Target {
-    /// Parses `postgres://user@host:port/database`, and reads the password from its file. Without a
-    /// file, libpq's PGPASSFILE and `~/.pgpass` are used.
-    pub(crate) fn new(url: &str, options: &Options) -> Result<Self, OpenError> {
-        let refused = |reason: String| OpenError::Refused(reason);
-        match url.parse::<LogLocation>().map_err(|error| refused(error.to_string()))? {
+    /// Finds the database at `postgres://user@host:port/database`. Of several hosts it takes the primary.
+    ///
+    /// It stays with this host, because readers must see what the sequencer wrote. After a failover the log stops, and is
+    /// opened again.
+    pub(crate) async fn find(url: &str, options: &Options) -> Result<Self, OpenError> {
+        match <[Self; 1]>::try_from(Self::of_each_host(url, options)?) {
+            Ok([target]) => Ok(target),
+            Err(targets) => find_primary(targets).await,
+        }
+    }
+
+    /// Parses the URL, and reads the password from its file, without connecting.
+    pub(crate) fn of_each_host(url: &str, options: &Options) -> Result<Vec<Self>, OpenError> {
+        match url.parse::<LogLocation>().map_err(|error| OpenError::Refused(error.to_string()))? {
             LogLocation::Postgres(_) => {}
             LogLocation::Sqlite(_) | LogLocation::Kurrent(_) => {
-                return Err(refused("this is not a postgres:// URL".to_owned()));
+                return Err(OpenError::Refused("this is not a postgres:// URL".to_owned()));
             }
         }
+        url_of_each_host(url).iter().map(|url| Self::new(url, options)).collect()
+    }
+
+    /// `url` has one host. Without a password file, libpq's PGPASSFILE and `~/.pgpass` are used.
+    fn new(url: &str, options: &Options) -> Result<Self, OpenError> {
+        let refused = |reason: String| OpenError::Refused(reason);
         let connect: PgConnectOptions = url
             .parse()
             .map_err(|error| refused(format!("the postgres:// URL cannot be read: {error}")))?;
@@ -104,6 +121,14 @@ impl Target {
         Ok(db)
     }
 
+    async fn is_primary(&self) -> Result<bool, OpenError> {
+        let mut db = self.connect().await?;
+        let (is_primary,): (bool,) =
+            sqlx::query_as("SELECT NOT pg_is_in_recovery()").fetch_one(&mut db).await?;
+        db.close().await?;
+        Ok(is_primary)
+    }
+
     /// Opens a session and closes it again, to get the exact error if that fails.
     /// [`super::connections::Connections`] would only report that there is no connection.
     pub(crate) async fn try_session(&self, session: &'static str) -> Result<(), OpenError> {
@@ -137,6 +162,37 @@ impl Target {
         check_format(&mut db).await?;
         Ok(db)
     }
+}
+
+/// Asks every host, because an old primary can still run after a failover, and nothing may be written to that one.
+async fn find_primary(targets: Vec<Target>) -> Result<Target, OpenError> {
+    let mut primary: Option<Target> = None;
+    let mut refusal = None;
+    let mut reasons = Vec::new();
+    for target in targets {
+        let answer = tokio::time::timeout(PROBE_TIMEOUT, target.is_primary()).await;
+        match answer {
+            Ok(Ok(true)) => {
+                if let Some(first) = &primary {
+                    return Err(OpenError::Unavailable(format!(
+                        "{} and {} are both primaries: stop the old one",
+                        first.name, target.name
+                    )));
+                }
+                primary = Some(target);
+            }
+            Ok(Ok(false)) => reasons.push(format!("{} is a replica", target.name)),
+            Ok(Err(OpenError::Unavailable(reason))) => {
+                reasons.push(format!("{}: {reason}", target.name));
+            }
+            Ok(Err(error)) => refusal = Some(error),
+            Err(_elapsed) => reasons.push(format!("{} doesn't answer", target.name)),
+        }
+    }
+    // Waiting doesn't help against a wrong password, so such an error comes first.
+    let no_primary =
+        || OpenError::Unavailable(format!("no host is the primary ({})", reasons.join("; ")));
+    primary.ok_or_else(|| refusal.unwrap_or_else(no_primary))
 }
 
 /// Sets how queries are planned, and then runs the SQL in `session`.

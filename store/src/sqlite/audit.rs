@@ -12,7 +12,6 @@ use crate::log::BoxFuture;
 use crate::log::{RawLog, RawOutcome, RawRow};
 use crate::open::OpenError;
 use crate::read::{PAGE_LIMIT, ReadError, Record};
-use crate::sqlite::backup::{self, BackupError};
 use crate::sqlite::{query, schema};
 
 /// Opening the log verifies no entry. [`Self::verify_all`] does.
@@ -58,12 +57,6 @@ impl SqliteAudit {
         query::verify_all(&self.db)
     }
 
-    /// Copies the log's current state to `to`, also while a server writes to it; see
-    /// [`crate::SqliteLog::backup`].
-    pub fn backup(&self, to: &Path) -> Result<Head, BackupError> {
-        backup::copy(&self.db, to)
-    }
-
     /// Writes the log without checks as an export, and returns the number of entries.
     pub fn export<W: Write>(&self, out: W) -> Result<u64, AuditExportError> {
         let mut writer = Writer::new(out);
@@ -98,8 +91,8 @@ impl RawLog for SqliteAudit {
         Box::pin(std::future::ready(Self::raw_after(self, after, limit)))
     }
 
-    fn outcomes(&mut self) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
-        Box::pin(async move { query::outcomes(&self.db) })
+    fn outcomes(&mut self, after: Position) -> BoxFuture<'_, Result<Vec<RawOutcome>, ReadError>> {
+        Box::pin(async move { query::outcomes(&self.db, after) })
     }
 }
 

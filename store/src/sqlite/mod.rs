@@ -9,7 +9,6 @@ use std::sync::mpsc::{SyncSender, TrySendError, sync_channel};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::JoinHandle;
 
-use backup::BackupError;
 use committer::Committer;
 use newest::NewestEntries;
 use preparer::{Preparer, Request};
@@ -26,7 +25,6 @@ use crate::read::{PAGE_LIMIT, ReadError, Record};
 use crate::tip::{Checked, Tip};
 
 pub(crate) mod audit;
-pub(crate) mod backup;
 mod committer;
 pub(crate) mod key_values;
 mod newest;
@@ -87,7 +85,6 @@ struct Reading {
 }
 
 struct Pool {
-    path: PathBuf,
     connections: Vec<Mutex<Connection>>,
     /// If all connections are busy, callers wait for them in turn.
     turn: AtomicUsize,
@@ -136,20 +133,6 @@ impl SqliteLog {
     /// Verifies all entries, at most about a million per second.
     pub fn verify_all(&self) -> Result<Head, ReadError> {
         self.reading.pool.with(query::verify_all)
-    }
-
-    /// Copies the log's current state to `to`, also while the log is written, and returns the
-    /// copy's head. The copy is one durable file, and was verified completely, which takes as long
-    /// as [`SqliteLog::verify_all`]. Never overwrites a file. Don't call it on an async thread.
-    pub fn backup(&self, to: &Path) -> Result<Head, BackupError> {
-        backup::copy_file(&self.reading.pool.path, to)
-    }
-
-    /// Creates a log at `to` from a backup, like [`SqliteLog::backup`].
-    ///
-    /// A restored log lacks the entries after the backup. Signers and witnesses will notice.
-    pub fn restore(backup: &Path, to: &Path) -> Result<Head, BackupError> {
-        backup::copy_file(backup, to)
     }
 
     fn submit(
@@ -272,7 +255,7 @@ impl Pool {
     fn open(path: &Path, readers: usize) -> Result<Self, OpenError> {
         let connections = (0..readers.max(1)).map(|_| schema::reader(path).map(Mutex::new));
         let connections = connections.collect::<Result<_, _>>()?;
-        Ok(Self { path: path.to_owned(), connections, turn: AtomicUsize::new(0) })
+        Ok(Self { connections, turn: AtomicUsize::new(0) })
     }
 
     /// Uses the first free connection, or waits for one of them.

@@ -105,9 +105,13 @@ pub(crate) fn outcome(
     Ok(Some(StoredOutcome { request_sha256, outcome, position }))
 }
 
-pub(crate) fn outcomes(db: &Connection) -> Result<Vec<RawOutcome>, ReadError> {
-    let mut statement = db.prepare_cached("SELECT caller, key FROM outcomes")?;
-    let mut rows = statement.query([])?;
+pub(crate) fn outcomes(db: &Connection, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
+    let mut statement = db.prepare_cached(if after == Position::START {
+        "SELECT caller, key FROM outcomes WHERE position > ?1 OR position IS NULL"
+    } else {
+        "SELECT caller, key FROM outcomes WHERE position > ?1"
+    })?;
+    let mut rows = statement.query([integer(after.get())])?;
     let mut outcomes = Vec::new();
     while let Some(row) = rows.next()? {
         let (caller, key): (String, String) = (row.get(0)?, row.get(1)?);

@@ -23,7 +23,7 @@ const FORMAT: i32 = 1;
 /// The WAL is rewritten in pieces of this size, to limit the memory.
 const WAL_CHUNK_BYTES: usize = 1024 * 1024;
 
-/// `entries` has the log, and `outcomes` the answers for repeated requests.
+/// `entries` has the log, and `outcomes` the answers for repeated requests. With its index, a backup finds the new ones.
 ///
 /// `leaf_tiles` and `subtrees` have the hashes of the log's Merkle tree. A leaf tile has 256 leaves, and a
 /// subtree of level `n` covers `256^n` leaves. Only full ones are stored, because they never change.
@@ -36,6 +36,7 @@ CREATE TABLE entries (
 CREATE TABLE outcomes (
   caller TEXT NOT NULL, key TEXT NOT NULL, request_sha256 BLOB NOT NULL, outcome BLOB NOT NULL,
   position INTEGER, PRIMARY KEY (caller, key)) STRICT, WITHOUT ROWID;
+CREATE INDEX outcomes_by_position ON outcomes (position);
 CREATE TRIGGER entries_stay BEFORE UPDATE ON entries
   BEGIN SELECT RAISE(ABORT, 'entries are append-only'); END;
 CREATE TRIGGER entries_remain BEFORE DELETE ON entries

@@ -20,6 +20,7 @@ mod random;
 mod refusals;
 #[path = "../../../tests/src/repetitions.rs"]
 mod repetitions;
+mod replicas;
 mod restarts;
 mod takeover;
 mod writer;

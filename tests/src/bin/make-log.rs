@@ -1,4 +1,4 @@
-//! Writes a long log as an export, for measurements. `strongroom ledger recover` makes a log of it, and a
+//! Writes a long log as an export, for measurements. `strongroom ledger recover --from` makes a log of it, and a
 //! signer reads it as its copy.
 
 #![allow(clippy::print_stdout, reason = "it says what it wrote")]

@@ -1,5 +1,5 @@
-//! The program of `make quick-start`: creates an institution, starts all processes, and makes a
-//! real withdrawal on each chain. What only later steps need is installed and built after the first
+//! The program of `make quick-start` and `strongroom demo`: creates an institution, starts all processes,
+//! and makes a real withdrawal on each chain. What only later steps need is installed and built after the first
 //! withdrawal, so that the first result comes soon. At the end it prints links for people who want
 //! to look around. Some parts can also be run alone on a deployment that is running. Nothing is
 //! simulated; the first failed step ends the program with an error.
@@ -23,6 +23,7 @@ use strongroom_domain::{Asset, FundsModel, Network, key::Protocol, observation::
 use strongroom_tests::deployment::{
     ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks,
 };
+use strongroom_tests::installed::{is_installed, repository_file};
 use strongroom_tests::invitations::Newcomers;
 use strongroom_tests::journey::{Custody, Payment, amounts, text};
 use strongroom_tests::regtest::{COIN, LightningNetwork};
@@ -128,12 +129,11 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     println!("== 3. Withdrawals of ether and of a token on Ethereum (about 30 s)");
     let (payment, ether) = withdrawal(&strongroom, Network::ETHEREUM_DEV, "Müller & Söhne");
     paid.extend([ether, token_withdrawal(&strongroom, &payment)]);
-    let (nodes, minutes) =
-        if lightning { ("Bitcoin and Lightning nodes", 5) } else { ("A Bitcoin node", 2) };
-    println!(
-        "== 4. {nodes} and the audit tool (the first time about {minutes} min, to build them)"
-    );
-    build_the_rest(lightning);
+    let nodes = if lightning { "Bitcoin and Lightning nodes" } else { "A Bitcoin node" };
+    println!("== 4. {nodes} and the audit tool");
+    if !is_installed() {
+        build_the_rest(lightning);
+    }
     if lightning {
         strongroom.add_lightning();
     } else {
@@ -179,6 +179,8 @@ fn start_observer(strongroom: &mut Deployment) {
 
 /// Calls `make`, which knows how to build the programs of the later steps.
 fn build_the_rest(lightning: bool) {
+    let minutes = if lightning { 5 } else { 2 };
+    println!("   building  them, which takes about {minutes} min the first time");
     let mut make = Command::new("make");
     make.args(["--no-print-directory", "quick-start-rest"]).env_remove("MAKEFLAGS");
     if lightning {
@@ -201,7 +203,7 @@ fn start_clean(root: &Path) -> Result<File, String> {
     if !mark.exists() && entries.next().is_some() {
         return Err(format!(
             "{} contains files that no quick start has created, so nothing was deleted: move them \
-             away, or start target/debug/quickstart with another --root",
+             away, or choose another folder with --root",
             root.display()
         ));
     }
@@ -498,11 +500,15 @@ fn open_exchange(
 
 fn exchange_day(strongroom: &Deployment, exchange: &Exchange) {
     println!("== 12. A day of that exchange, and a proof of reserves after it (about 1 min)");
-    println!("   python3 {EXCHANGE_PROGRAM} {}", exchange.settings.display());
+    print_exchange_command(&exchange.settings);
     exchange.run_day().lines().for_each(|line| println!("   {line}"));
     let (folder, file) = exchange.prove_reserves(strongroom);
     println!("   proven    each client's balances after the trades");
     check_as_client(&folder, &file);
+}
+
+fn print_exchange_command(settings: &Path) {
+    println!("   python3 {} {}", repository_file(EXCHANGE_PROGRAM).display(), settings.display());
 }
 
 fn where_next(strongroom: &Deployment, newcomers: &Newcomers, root: &Path) {
@@ -522,7 +528,7 @@ fn where_next(strongroom: &Deployment, newcomers: &Newcomers, root: &Path) {
         strongroom.root.display()
     );
     println!("\nRun a day of an exchange in another terminal (docs/integrate/exchange.md):");
-    println!("   python3 {EXCHANGE_PROGRAM} {}", root.join("exchange.json").display());
+    print_exchange_command(&root.join("exchange.json"));
     println!(
         "\nOpen these links in a browser. Each works until you have created a passkey with it."
     );

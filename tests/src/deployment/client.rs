@@ -70,7 +70,12 @@ impl Client {
 
     /// For responses that aren't JSON. Panics if the request failed.
     pub fn text(&self, path: &str) -> String {
-        let request = self.http.get(format!("{}/api/v1{path}", self.base));
+        self.page(&format!("/api/v1{path}"))
+    }
+
+    /// Like [`Self::text`], for a path outside the API.
+    pub fn page(&self, path: &str) -> String {
+        let request = self.http.get(format!("{}{path}", self.base));
         let (status, text) = self.runtime.block_on(async {
             let sent = request.bearer_auth(&self.token).send().await;
             let response = sent.unwrap_or_else(|error| panic!("GET {path}: {error}"));
@@ -87,9 +92,18 @@ impl Client {
 
     /// Sends a request with the given idempotency key, so that a test can repeat it.
     pub fn post_as(&self, path: &str, body: &Value, key: &str) -> Answer {
+        self.try_post_as(path, body, key).unwrap_or_else(|error| panic!("POST {path}: {error}"))
+    }
+
+    /// Fails if the server can't be reached.
+    pub fn try_post_as(
+        &self,
+        path: &str,
+        body: &Value,
+        key: &str,
+    ) -> Result<Answer, reqwest::Error> {
         let request = self.http.post(format!("{}/api/v1{path}", self.base));
-        let request = request.header("Idempotency-Key", key).json(body);
-        self.send(request).unwrap_or_else(|error| panic!("POST {path}: {error}"))
+        self.send(request.header("Idempotency-Key", key).json(body))
     }
 
     /// Repeats a GET until `done` accepts the response. Panics after `within`, with the last

@@ -97,7 +97,7 @@ impl Exchange {
 
     /// Runs the example, and returns what it printed.
     pub fn run_day(&self) -> String {
-        let program = Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(EXCHANGE_PROGRAM);
+        let program = crate::installed::repository_file(EXCHANGE_PROGRAM);
         run(Command::new("python3").arg(program).arg(&self.settings))
     }
 

@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{Programs, programs::run};
+use super::{Programs, programs::run, signers::server_certificate_sha256};
 use crate::regtest::process::{Process, assert_free, free_port};
 use crate::regtest::{LightningNetwork, Lnd};
 
@@ -36,11 +36,11 @@ impl GateProcess {
         let mut gate = Self { folder, fills, port, programs: programs.clone(), process: None };
         let text = format!(
             "listen = \"127.0.0.1:{}\"\nnetwork = \"{}\"\nwallet = \"{NO_WALLET}\"\ndata = \"data\"\n\
-             server_certificate_file = {:?}\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
+             server_certificate_sha256 = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
              macaroon_file = \"gate.macaroon\"\n",
             gate.port,
             LightningNetwork::NETWORK,
-            root.join("server/data/server.pem"),
+            server_certificate_sha256(root),
             node.url(),
             node.certificate(),
         );

@@ -13,10 +13,13 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::Network;
-use strongroom_secrets::read_secret;
+use strongroom_secrets::{Existing, read_secret, write_durably};
+use strongroom_server::data_directory::DataDirectory;
 use uuid::Uuid;
 
-use super::{Deployment, Programs, SignerProcess, programs::run, random_text, write_private};
+use super::{
+    Deployment, Programs, ServerProcess, SignerProcess, programs::run, random_text, write_private,
+};
 
 pub const APPROVERS: usize = 3;
 
@@ -73,13 +76,9 @@ impl Person {
         self
     }
 
-    fn token(&self, programs: &Programs, data: &Path, log: Option<&str>, roles: &[&str]) {
+    fn token(&self, programs: &Programs, config: &Path, roles: &[&str]) {
         let mut issue = programs.server();
-        issue.args(["token", "issue", "--person", &self.id, "--data"]).arg(data);
-        issue.arg("--passphrase-file").arg(data.with_file_name("passphrase"));
-        if let Some(log) = log {
-            issue.args(["--log", log]);
-        }
+        issue.args(["token", "issue", "--person", &self.id, "--config"]).arg(config);
         for role in roles {
             issue.args(["--role", role]);
         }
@@ -98,7 +97,7 @@ impl Person {
             "id": program.id, "roles": ["approver"], "groups": ["programs"], "program": true,
             "approval_keys": [{ "ed25519": { "key": key["public_key"] } }], "invitation": null,
         }}));
-        program.token(programs, &deployment.server.data, None, &["approver"]);
+        program.token(programs, &deployment.server.config(), &["approver"]);
         program
     }
 
@@ -129,12 +128,24 @@ impl Person {
     }
 
     fn approving(&self, programs: &Programs, server: &str) -> Command {
-        let (key, passphrase) = self.key.as_ref().expect("an approver");
         let mut command = programs.server();
-        command.args(["approve", "--server", server, "--token-file"]);
-        command.arg(&self.token_file).arg("--key").arg(key);
-        command.arg("--passphrase-file").arg(passphrase);
+        command.args(["approve", "--config"]).arg(self.config(server));
         command
+    }
+
+    /// Writes the person's configuration for the server at this URL, and returns its path.
+    pub fn config(&self, server: &str) -> PathBuf {
+        let Self { id, token_file, .. } = self;
+        let mut text =
+            format!("server = {server:?}\ntoken_file = {token_file:?}\nperson = {id:?}\n");
+        if let Some((key, passphrase)) = &self.key {
+            let _ = write!(text, "key_file = {key:?}\npassphrase_file = {passphrase:?}\n");
+        }
+        // Commands can run at the same time, so each server has its own file, which is replaced in one step.
+        let port = server.rsplit(':').next().unwrap_or_default().replace('/', "-");
+        let path = token_file.with_extension(format!("{port}.toml"));
+        write_durably(&path, text.as_bytes(), Existing::Replace).expect("a file");
+        path
     }
 }
 
@@ -154,13 +165,9 @@ impl Institution {
         let data = server.join("data");
         let passphrase = server.join("passphrase");
         write_private(&passphrase, random_text());
-        run(programs
-            .server()
-            .arg("init")
-            .arg("--data")
-            .arg(&data)
-            .arg("--passphrase-file")
-            .arg(&passphrase));
+        let secret = read_secret(&passphrase).expect("a passphrase");
+        DataDirectory::create(&data, &secret).expect("a data directory");
+        let config = ServerProcess::write_minimal_config(&server, log);
         let approvers: Vec<_> = (1..=APPROVERS)
             .map(|n| Person::new(&people, &format!("approver-{n}")).with_key(programs, &people))
             .collect();
@@ -169,7 +176,7 @@ impl Institution {
         let officer = Person::new(&people, "officer");
         let administrator = Person::new(&people, "administrator");
         let custodians = ["custodian-1", "custodian-2"].map(|name| Person::new(&people, name));
-        let spec = people.join("charter.toml");
+        let spec = server.join("charter.toml");
         let others = [
             (&initiator, "initiator"),
             (&auditor, "auditor"),
@@ -180,64 +187,38 @@ impl Institution {
         ];
         std::fs::write(&spec, specification(&others, &approvers, signers)).expect("a file");
         let draft = people.join("draft.json");
-        draft_charter(programs, &spec, &data, &draft);
-        let genesis = found_charter(programs, &draft, &data, log, &approvers);
-        initiator.token(programs, &data, log, &["initiator"]);
-        auditor.token(programs, &data, log, &["auditor"]);
-        officer.token(programs, &data, log, &["officer"]);
-        administrator.token(programs, &data, log, &["administrator"]);
+        let genesis = found_charter(programs, &config, &draft, &approvers);
+        initiator.token(programs, &config, &["initiator"]);
+        auditor.token(programs, &config, &["auditor"]);
+        officer.token(programs, &config, &["officer"]);
+        administrator.token(programs, &config, &["administrator"]);
         for approver in &approvers {
-            approver.token(programs, &data, log, &["approver", "initiator"]);
+            approver.token(programs, &config, &["approver", "initiator"]);
         }
         Self { initiator, approvers, auditor, officer, administrator, custodians, genesis }
     }
 }
 
-/// Writes the draft of the charter that each approver signs.
-fn draft_charter(programs: &Programs, spec: &Path, data: &Path, draft: &Path) {
+/// Drafts the charter, lets each approver sign it, and begins the log with it. Returns the hash of the genesis leaf.
+fn found_charter(programs: &Programs, config: &Path, draft: &Path, approvers: &[Person]) -> String {
     run(programs
         .server()
-        .args(["charter", "draft", "--spec"])
-        .arg(spec)
-        .arg("--data")
-        .arg(data)
+        .args(["charter", "draft", "--config"])
+        .arg(config)
         .arg("--out")
         .arg(draft));
-}
-
-/// Lets each approver sign the drafted charter, and begins the log with it. Returns the hash of the
-/// genesis leaf.
-fn found_charter(
-    programs: &Programs,
-    draft: &Path,
-    data: &Path,
-    log: Option<&str>,
-    approvers: &[Person],
-) -> String {
     let mut command = programs.server();
-    command.args(["charter", "found", "--data"]).arg(data).arg("--draft").arg(draft);
-    if let Some(log) = log {
-        command.args(["--log", log]);
-    }
+    command.args(["charter", "found", "--config"]).arg(config).arg("--draft").arg(draft);
     for approver in approvers {
-        let (key, passphrase) = approver.key.as_ref().expect("an approver");
-        let signature = draft.with_file_name(format!("{}.signature.json", approver.name));
-        run(programs
-            .server()
-            .args(["charter", "sign", "--draft"])
-            .arg(draft)
-            .args(["--person", &approver.id, "--key"])
-            .arg(key)
-            .arg("--passphrase-file")
-            .arg(passphrase)
-            .arg("--out")
-            .arg(&signature));
-        command.arg("--signature").arg(&signature);
+        let signature = draft.with_file_name(format!("{}.signature", approver.name));
+        let mut sign = programs.server();
+        sign.args(["charter", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
+        // Signing needs no server.
+        run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));
+        command.arg(&signature);
     }
-    let output = run(&command);
-    let is_hash = |word: &&str| word.len() == 64 && word.bytes().all(|b| b.is_ascii_hexdigit());
-    let words = output.split(|c: char| !c.is_ascii_alphanumeric());
-    words.into_iter().find(is_hash).expect("the genesis leaf").to_owned()
+    let answer: Value = serde_json::from_str(&run(&command)).expect("JSON");
+    answer["genesis"].as_str().expect("the genesis leaf").to_owned()
 }
 
 /// Litecoin payments above this amount are delayed. All others in the tests and the quick start are

@@ -33,8 +33,10 @@ impl Deployment {
             config += &format!("\n[assets.\"{asset}\"]\nurl = {url:?}\npointer = \"/{index}\"\n");
         }
         std::fs::write(folder.join("prices.toml"), config).expect("a file");
+        let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
+        std::fs::write(folder.join("user.toml"), user_config).expect("a file");
         let mut follow = self.desk.programs.server();
-        follow.args(["price", "follow", "--key", "key", "--passphrase-file", "passphrase"]);
+        follow.args(["price", "follow", "--user-config", "user.toml"]);
         follow.current_dir(&folder);
         let signed = folder.join("signed.jsonl");
         let process = Process::start(follow, &folder, || signed.exists());

@@ -21,6 +21,9 @@ impl Programs {
     /// them, with other features, so a build here would compile most of the code again.
     pub fn built() -> Self {
         static BUILT: Once = Once::new();
+        if crate::installed::is_installed() {
+            return Self { folder: "/usr/bin".into() };
+        }
         let exe = std::env::current_exe().expect("the running program");
         let folder = exe
             .ancestors()

@@ -3,13 +3,12 @@
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
 
-use crate::regtest::process::{Process, answers, assert_free, free_port};
+use crate::regtest::process::{Process, answers, assert_free, free_port, request};
 
 use super::{Networks, Programs, SignerProcess, programs::output};
 
 /// The server looks for new blocks more often than usual, because most steps wait for a block.
 const PACE: &str = "\n[pace]\nlook_every_ms = 200\n";
-const CONTROLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit/controls");
 
 /// The server's process and configuration. It may be stopped.
 pub struct ServerProcess {
@@ -23,6 +22,17 @@ pub struct ServerProcess {
 }
 
 impl ServerProcess {
+    /// Writes a `strongroom.toml` with only what commands need before the first start. Returns its path.
+    pub(super) fn write_minimal_config(folder: &Path, log: Option<&str>) -> PathBuf {
+        let mut text = "data = \"data\"\npassphrase_file = \"passphrase\"\n".to_owned();
+        if let Some(location) = log {
+            let _ = write!(text, "\n[log_store]\nlocation = {location:?}\n");
+        }
+        let path = folder.join("strongroom.toml");
+        std::fs::write(&path, text).expect("a file");
+        path
+    }
+
     /// Writes `strongroom.toml`.
     pub(super) fn configure(
         programs: &Programs,
@@ -40,14 +50,13 @@ impl ServerProcess {
         for signer in signers {
             let _ = write!(
                 text,
-                "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\ncertificate_file = {:?}\n",
-                signer.id,
-                signer.port,
-                signer.certificate()
+                "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\n",
+                signer.id, signer.port
             );
         }
         text.push_str(&networks.configuration());
-        let _ = write!(text, "\n[controls]\nfolder = {CONTROLS:?}\n");
+        let controls = crate::installed::repository_file("docs/audit/controls");
+        let _ = write!(text, "\n[controls]\nfolder = {controls:?}\n");
         text.push_str(PACE);
         std::fs::write(folder.join("strongroom.toml"), text).expect("a file");
         Self { folder, data, port, programs: programs.clone(), process: None }
@@ -63,10 +72,8 @@ impl ServerProcess {
     /// the charter enrols it.
     pub fn reach(&self, signer: &SignerProcess) {
         self.add(&format!(
-            "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\ncertificate_file = {:?}\n",
-            signer.id,
-            signer.port,
-            signer.certificate()
+            "\n[[signers]]\nid = \"{}\"\naddress = \"127.0.0.1:{}\"\n",
+            signer.id, signer.port
         ));
     }
 
@@ -90,6 +97,11 @@ impl ServerProcess {
         assert!(text.contains(PACE), "its pace was set before");
         let text = text.replace(PACE, &format!("\n[pace]\n{lines}\n"));
         std::fs::write(&path, text).expect("a configuration");
+    }
+
+    /// The path of the configuration.
+    pub fn config(&self) -> PathBuf {
+        self.folder.join("strongroom.toml")
     }
 
     pub fn url(&self) -> String {
@@ -174,6 +186,22 @@ impl ServerProcess {
             assert!(started.elapsed() < crate::journey::TIMEOUT, "the standby does not take over");
             std::thread::sleep(std::time::Duration::from_millis(50));
         }
+    }
+
+    /// Waits until the server ends by itself.
+    pub fn await_end(&mut self) {
+        self.process.take().expect("a running server").await_end();
+    }
+
+    /// Gives the server a `monitor` address from its next start on. Returns a function that gets a path there, or `None` if
+    /// the status isn't 200.
+    pub fn monitor(&self) -> impl Fn(&str) -> Option<String> + use<> {
+        let port = free_port();
+        let path = self.folder.join("strongroom.toml");
+        let text = std::fs::read_to_string(&path).expect("a configuration");
+        let text = format!("monitor = \"127.0.0.1:{port}\"\n{text}");
+        std::fs::write(&path, text).expect("a configuration");
+        move |path: &str| request(port, "GET", path, "")
     }
 
     /// Kills it with SIGKILL.

@@ -46,12 +46,12 @@ impl SignerProcess {
         let folder = Self::folder(root, number);
         std::fs::create_dir_all(&folder).expect("a folder");
         write_private(&folder.join("passphrase"), random_text());
-        run(programs
-            .signer()
-            .args(["init", "--name", &format!("signer-{number}"), "--data"])
-            .arg(folder.join("data"))
-            .arg("--passphrase-file")
-            .arg(folder.join("passphrase")));
+        // `configuration` replaces this file before the signer starts.
+        let text = "listen = '127.0.0.1:3010'\ndata = 'data'\npassphrase_file = 'passphrase'\n";
+        std::fs::write(folder.join("signer.toml"), text).expect("a file");
+        let mut setup = programs.signer();
+        setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);
+        run(setup.current_dir(&folder));
         Self::complete(programs, root, number, with_token)
     }
 
@@ -71,13 +71,9 @@ impl SignerProcess {
         root.join(format!("signer-{number}"))
     }
 
-    /// Adds what the server and the signer's process need to a folder with a passphrase and the signer's data.
+    /// Opens a folder with a passphrase and the signer's data, and adds an HSM if it should have one.
     fn complete(programs: &Programs, root: &Path, number: usize, with_token: bool) -> Self {
         let signer = Self::open(programs, root, number);
-        let enrolment = std::fs::read(signer.enrolment()).expect("an enrolment");
-        let enrolment: serde_json::Value = serde_json::from_slice(&enrolment).expect("JSON");
-        let certificate = enrolment["tls_certificate"].as_str().expect("a certificate");
-        std::fs::write(signer.certificate(), certificate).expect("a file");
         let hsm = with_token.then(|| Hsm::init(&signer.folder));
         Self { hsm, ..signer }
     }
@@ -90,9 +86,7 @@ impl SignerProcess {
     fn open(programs: &Programs, root: &Path, number: usize) -> Self {
         let folder = Self::folder(root, number);
         let data = folder.join("data");
-        let enrolment = std::fs::read(data.join("enrolment.json")).expect("an enrolment");
-        let enrolment: serde_json::Value = serde_json::from_slice(&enrolment).expect("JSON");
-        let id = enrolment["signer"].as_str().expect("an id").to_owned();
+        let id = json_text(&data.join("enrolment.json"), "signer");
         let hsm = Hsm::open(&folder);
         let programs = programs.clone();
         Self { id, folder, data, port: free_port(), hsm, sealed_by: None, programs, process: None }
@@ -102,29 +96,26 @@ impl SignerProcess {
         self.data.join("enrolment.json")
     }
 
-    pub fn certificate(&self) -> PathBuf {
-        self.folder.join("certificate.pem")
+    /// The card that `setup` wrote. Its address isn't the one at which the signer listens.
+    pub fn card(&self) -> PathBuf {
+        self.folder.join(self.folder.file_name().expect("a name")).with_extension("card")
     }
 
-    /// Configures the genesis entry of the log that the signer will follow.
+    /// The signer's TLS certificate (PEM).
+    pub fn certificate(&self) -> String {
+        json_text(&self.enrolment(), "tls_certificate")
+    }
+
+    /// Pins the log with this genesis entry, and the certificate of the deployment's server.
     pub fn pin(&self, genesis: &str) {
-        run(self
-            .programs
-            .signer()
-            .arg("pin")
-            .arg("--data")
-            .arg(&self.data)
-            .args(["--genesis", genesis]));
+        let server = server_certificate_sha256(self.folder.parent().expect("a root"));
+        let mut pin = self.programs.signer();
+        pin.args(["pin", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
+        run(&pin);
     }
 
     fn configuration(&self) -> PathBuf {
-        let root = self.folder.parent().expect("a root");
-        let mut text = format!(
-            "listen = \"127.0.0.1:{}\"\ndata = {:?}\nserver_certificate = {:?}\n",
-            self.port,
-            self.data,
-            root.join("server/data/server.pem"),
-        );
+        let mut text = format!("listen = \"127.0.0.1:{}\"\ndata = {:?}\n", self.port, self.data);
         match &self.sealed_by {
             Some(tables) => text.push_str(tables),
             None => text.push_str(&format!(
@@ -202,4 +193,16 @@ impl SignerProcess {
     pub fn log(&self) -> PathBuf {
         self.folder.join("strongroom-signer.log")
     }
+}
+
+/// The hash by which signers and the gate know the server of the deployment in `root`.
+pub(super) fn server_certificate_sha256(root: &Path) -> String {
+    json_text(&root.join("server/data/server.json"), "tls_certificate_sha256")
+}
+
+/// A text field of a JSON file.
+fn json_text(file: &Path, field: &str) -> String {
+    let bytes = std::fs::read(file).expect("a file");
+    let json: serde_json::Value = serde_json::from_slice(&bytes).expect("JSON");
+    json[field].as_str().expect("a text").to_owned()
 }

@@ -75,8 +75,13 @@ impl Process {
 
     /// Sends a signal (`TERM`, `INT`) and waits for the end of the process. Panics if it doesn't
     /// end in time.
-    pub(crate) fn stop(mut self, signal: &str) {
+    pub(crate) fn stop(self, signal: &str) {
         self.signal(signal);
+        self.await_end();
+    }
+
+    /// Waits for the end of the process. Panics if it doesn't end in time.
+    pub(crate) fn await_end(mut self) {
         let started = Instant::now();
         while started.elapsed() < STOPPED_WITHIN {
             if self.child.try_wait().expect("a child can be waited for").is_some() {
@@ -176,15 +181,20 @@ pub(crate) fn assert_free(port: u16) {
 
 /// Whether a server on loopback answers this path with status 200.
 pub(crate) fn answers(port: u16, path: &str) -> bool {
-    let ask = || -> io::Result<String> {
-        let mut stream = TcpStream::connect(("127.0.0.1", port))?;
-        stream.set_read_timeout(Some(Duration::from_secs(5)))?;
-        write!(stream, "GET {path} HTTP/1.1\r\nHost: 127.0.0.1\r\nConnection: close\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        Ok(answer)
-    };
-    ask().is_ok_and(|answer| answer.starts_with("HTTP/1.1 200 "))
+    request(port, "GET", path, "").is_some()
+}
+
+/// Sends a request to a server on loopback. Returns the answer with its headers, if it has status 200.
+pub(crate) fn request(port: u16, method: &str, path: &str, body: &str) -> Option<String> {
+    let mut stream = TcpStream::connect(("127.0.0.1", port)).ok()?;
+    stream.set_read_timeout(Some(Duration::from_secs(5))).ok()?;
+    let length = body.len();
+    let headers = format!("Host: 127.0.0.1\r\nConnection: close\r\nContent-Length: {length}");
+    let request = format!("{method} {path} HTTP/1.1\r\n{headers}\r\n\r\n{body}");
+    stream.write_all(request.as_bytes()).ok()?;
+    let mut answer = String::new();
+    stream.read_to_string(&mut answer).ok()?;
+    (answer.split(' ').nth(1) == Some("200")).then_some(answer)
 }
 
 /// Returns a free TCP port of loopback. It is below the range that the system uses for outgoing

@@ -1,6 +1,6 @@
 //! Finds the programs that tests run. `scripts/install` installs them.
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 /// Returns the path of a program (`litecoind`, `bitcoind`, `btcd`, `anvil`). Panics with
 /// instructions if it isn't installed.
@@ -24,7 +24,7 @@ pub fn find(name: &str) -> Option<PathBuf> {
         return Some(native(path));
     }
     let path = std::env::var_os("PATH").unwrap_or_default();
-    let tools = Path::new(env!("CARGO_MANIFEST_DIR")).join("../.tools");
+    let tools = crate::installed::repository_file(".tools");
     std::env::split_paths(&path)
         .chain([tools.join("bin"), tools.join("node_modules/.bin")])
         .map(|folder| folder.join(name))

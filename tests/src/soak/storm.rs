@@ -182,7 +182,11 @@ pub fn script(seed: u64, settings: FailureSettings) -> Vec<PlannedFailure> {
             return failures;
         }
         let taken = |other: &PlannedFailure| other.until() >= at && other.fault.meets(fault);
-        if failure.until() <= settings.length && !failures.iter().any(taken) {
+        // A killed server starts again only once a signer answers, so one always stays.
+        let lasting = failures.iter().filter(|other| other.until() >= at);
+        let away =
+            lasting.map(|other| other.fault.away().len()).sum::<usize>() + fault.away().len();
+        if failure.until() <= settings.length && away < SIGNERS && !failures.iter().any(taken) {
             failures.push(failure);
         }
     }

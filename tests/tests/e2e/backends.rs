@@ -9,11 +9,11 @@ use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_ledger::Digest;
 use strongroom_store::{
-    Append, AppendLog as _, Idempotency, LogLocation, Options, RawOutcome, RawRow, ReadLog as _,
-    SqliteAudit, SqliteLog,
+    Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
+    ReadLog as _, SqliteAudit, SqliteLog,
     conformance::{append_payloads, long_payload},
 };
-use strongroom_tests::deployment::{Deployment, Networks, Programs};
+use strongroom_tests::deployment::{Deployment, Networks, Programs, ServerProcess};
 use strongroom_tests::journey::{Payment, amounts};
 use strongroom_tests::postgres::Cluster;
 
@@ -47,7 +47,15 @@ fn a_standby_server_takes_over_and_finishes_payments() {
 
     let folder = strongroom.root.join("standby");
     let mut second = strongroom.server.twin(&folder);
+    let backup = strongroom.root.join("backup");
+    with_backup(&strongroom.server, "backup", &backup);
+    std::fs::remove_dir_all(&second.data).unwrap();
+    assert_eq!(with_backup(&second, "restore", &backup)["log"], "another server has it");
+    let monitor = second.monitor();
+    refuses_mistakes_before_it_waits(&second);
     second.stand_by();
+    assert!(monitor("/healthz").is_some() && monitor("/readyz").is_none());
+    assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 0\n"));
     let mut transfers = Vec::new();
     for destination in &destinations[1..] {
         let (transfer, proposal) = strongroom.desk.ask(&payment(destination));
@@ -71,13 +79,58 @@ fn a_standby_server_takes_over_and_finishes_payments() {
         let received = received.as_f64().unwrap() * 100_000_000.0;
         assert!((received - f64::from(u32::try_from(amount).unwrap())).abs() < 0.5, "{received}");
     }
+    assert!(monitor("/readyz").is_some());
+    assert!(monitor("/metrics").unwrap().contains("\nstrongroom_active 1\n"));
     let genesis = strongroom.desk.institution.genesis.clone();
     let (code, report) = strongroom.desk.replay(&["verify", &location, "--genesis", &genesis]);
     assert_eq!(code, 0, "{report}");
     let read = strongroom.server.data.join("read.db").display().to_string();
     let (code, comparison) = strongroom.desk.replay(&["compare", &location, &read]);
     assert_eq!(code, 0, "{comparison}");
+    restores_a_lost_database(&mut strongroom, &location, &cluster.database());
+    strongroom.desk.initiator().get(&format!("/transactions/{}", transfers[2])).ok();
     strongroom.stop();
+}
+
+/// Runs `strongroom backup` or `strongroom restore`.
+fn with_backup(server: &ServerProcess, word: &str, folder: &Path) -> Value {
+    let mut command = Programs::built().server();
+    ended(command.arg(word).arg(folder).arg("--config").arg(server.config())).unwrap()
+}
+
+/// Adds to the backup, and starts the server from it on the database at `empty`.
+fn restores_a_lost_database(strongroom: &mut Deployment, lost: &str, empty: &str) {
+    let backup = strongroom.root.join("backup");
+    let server = &mut strongroom.server;
+    let saved = with_backup(server, "backup", &backup);
+    assert!(saved["added"].as_u64().unwrap() > 0, "{saved}");
+    server.stop();
+    std::fs::remove_dir_all(&server.data).unwrap();
+    let configuration = std::fs::read_to_string(server.config()).unwrap();
+    std::fs::write(server.config(), configuration.replace(lost, empty)).unwrap();
+    let restored = with_backup(server, "restore", &backup);
+    assert_eq!(restored["restored"], saved["head"]["position"]);
+    let (rows, answers) = all(empty);
+    let (lost_rows, lost_answers) = all(lost);
+    assert!(lost_rows.starts_with(&rows));
+    assert!(answers.iter().all(|answer| lost_answers.contains(answer)));
+    assert!(!answers.is_empty());
+    server.start();
+}
+
+/// Another server has the log, so a server that finds its mistakes too late would wait instead of ending.
+fn refuses_mistakes_before_it_waits(server: &ServerProcess) {
+    let file = server.folder.join("strongroom.toml");
+    let configuration = std::fs::read_to_string(&file).unwrap();
+    for (mistake, error) in [
+        ("[prices]", "set either file or url"),
+        ("[sign_in]\norigin = \"https://custody.example\"", "trusted_proxies"),
+    ] {
+        std::fs::write(&file, format!("{configuration}\n{mistake}\n")).unwrap();
+        let printed = server.refuses();
+        assert!(printed.contains(error), "{printed}");
+    }
+    std::fs::write(&file, configuration).unwrap();
 }
 
 /// Creates a log with entries, refused requests, and the answers to both. Half of the entries have no answer.
@@ -117,7 +170,7 @@ fn all(location: &str) -> (Vec<RawRow>, Vec<RawOutcome>) {
             }
             rows.extend(page);
         }
-        let mut outcomes = log.outcomes().await.unwrap();
+        let mut outcomes = log.outcomes(Position::START).await.unwrap();
         outcomes.sort_by(|a, b| a.idempotency.key.cmp(&b.idempotency.key));
         (rows, outcomes)
     })

@@ -87,8 +87,8 @@ impl House {
         let desk = &self.strongroom.desk;
         let mut command = desk.programs.server();
         command.args(["lightning", name, &self.custody.wallet]).args(arguments);
-        command.args(["--server", &desk.url, "--token-file"]);
-        let output = command.arg(&desk.institution.initiator.token_file).output().unwrap();
+        command.arg("--config").arg(desk.institution.initiator.config(&desk.url));
+        let output = command.output().unwrap();
         assert!(output.status.success(), "{output:?}");
         serde_json::from_slice(&output.stdout).unwrap()
     }

@@ -16,6 +16,8 @@ mod cash;
 #[cfg(test)]
 mod changes;
 #[cfg(test)]
+mod cluster;
+#[cfg(test)]
 mod cold;
 #[cfg(test)]
 mod coverage;
@@ -38,7 +40,11 @@ mod hostile;
 #[cfg(test)]
 mod hsm;
 #[cfg(test)]
+mod install;
+#[cfg(test)]
 mod lightning;
+#[cfg(test)]
+mod monitoring;
 #[cfg(test)]
 mod multisig;
 #[cfg(test)]
@@ -49,6 +55,8 @@ mod observers;
 mod overload;
 #[cfg(test)]
 mod regulator;
+#[cfg(test)]
+mod renewal;
 #[cfg(test)]
 mod reserves;
 #[cfg(test)]

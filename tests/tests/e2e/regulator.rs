@@ -17,14 +17,14 @@ fn an_auditor_makes_the_same_report_from_the_log(strongroom: &Deployment) {
     let root = &strongroom.root;
     let now = Timestamp::from(std::time::SystemTime::now()).to_string();
     let controls = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit/controls");
-    let (key, passphrase) = desk.institution.approvers[0].key.as_ref().unwrap();
+    let user_config = desk.institution.approvers[0].config(&desk.url);
     let theirs = root.join("report");
     let ours = root.join("report-again");
     let options = ["--from", "2026-01-01", "--to", &now, "--controls", controls, "--out"];
     let mut export = desk.programs.server();
-    export.args(["report", "export"]).args(options).arg(&theirs).arg("--data");
-    export.arg(&strongroom.server.data).arg("--key").arg(key);
-    let exported = export.arg("--passphrase-file").arg(passphrase).output().unwrap();
+    export.args(["report", "export"]).args(options).arg(&theirs).arg("--config");
+    export.arg(strongroom.server.config()).arg("--user-config").arg(user_config);
+    let exported = export.output().unwrap();
     assert!(exported.status.success(), "{exported:?}");
     let mut again = desk.programs.replay();
     again.arg("report").arg(strongroom.log_file()).args(options).arg(&ours);
@@ -77,6 +77,11 @@ fn a_regulator_notices_a_rewound_log() {
         let _ = std::fs::remove_file(strongroom.server.data.join(name));
     }
     std::fs::copy(&old, &log).unwrap();
+    // Its signers would keep the server from starting, so it takes them out of the configuration.
+    let config_file = strongroom.server.config();
+    let mut config: toml::Table = std::fs::read_to_string(&config_file).unwrap().parse().unwrap();
+    config.remove("signers").expect("signers");
+    std::fs::write(&config_file, config.to_string()).unwrap();
     strongroom.server.start();
     // Which of the two is found depends on how much the institution has written since.
     let is_found = |answer: &str| ["rewound", "forked"].iter().any(|word| answer.contains(word));

@@ -5,9 +5,9 @@
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use serde_json::Value;
-use strongroom_domain::Network;
-use strongroom_store::{Head, SqliteAudit};
+use strongroom_domain::{Bytes, Network, protocol::SignedHead};
+use strongroom_signer::{consumption::Record, journal::Journal};
+use strongroom_store::{Head, Position, SqliteAudit};
 use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
 
@@ -64,7 +64,7 @@ impl House {
         for _ in 0..2 {
             strongroom.deposit(&custody, amounts(NETWORK).0);
         }
-        let backup = strongroom.root.join("backup.db");
+        let backup = strongroom.root.join("backup");
         Self { strongroom, custody, destination, second, backup }
     }
 
@@ -78,20 +78,30 @@ impl House {
     /// Runs `strongroom ledger …` on the server's data.
     fn ledger(&self, words: &[&str]) -> Command {
         let mut command = self.strongroom.desk.programs.server();
-        command.arg("ledger").args(words).arg("--data").arg(&self.strongroom.server.data);
+        command.arg("ledger").args(words).arg("--config").arg(self.strongroom.server.config());
         command
     }
 
-    fn back_up(&self) {
-        must(self.ledger(&["backup"]).arg("--to").arg(&self.backup));
+    /// Runs `strongroom backup` or `strongroom restore`.
+    fn with_backup(&self, word: &str) -> String {
+        let mut command = self.strongroom.desk.programs.server();
+        must(
+            command
+                .arg(word)
+                .arg(&self.backup)
+                .arg("--config")
+                .arg(self.strongroom.server.config()),
+        )
     }
 
-    /// Replaces only the log; the rest of the data folder stays.
+    /// Replaces only the log with the backup's, and asks no signer. The rest of the data folder stays.
     fn restore(&self) {
         for name in ["log.db", "log.db-wal", "log.db-shm"] {
             let _ = std::fs::remove_file(self.strongroom.server.data.join(name));
         }
-        must(self.ledger(&["restore"]).arg("--from").arg(&self.backup));
+        let mut copy = self.strongroom.desk.programs.server();
+        copy.args(["ledger", "copy", "--from"]).arg(self.backup.join("log.db"));
+        must(copy.arg("--to").arg(self.strongroom.log_file()));
     }
 
     fn head(&self) -> Head {
@@ -103,15 +113,43 @@ impl House {
         text(&confirmed["transaction"], "transaction")
     }
 
-    /// Waits until the transfer waits for `word`, and checks that it has no transaction.
-    fn is_not_paid(&self, transfer: &str, word: &str) -> Value {
-        let story = self.strongroom.desk.initiator().wait(
-            &format!("/transactions/{transfer}"),
-            TIMEOUT,
-            |story| story["waiting"].as_str().is_some_and(|reason| reason.contains(word)),
-        );
-        assert!(story["transaction"]["transaction_id"].is_null(), "{story}");
-        story
+    /// Lets every signer send another last entry than the server has signed, which continues the log just as well.
+    fn invented_entries_are_refused(&self) {
+        let before = self.head();
+        let copies: Vec<_> = self.strongroom.signers.iter().map(log_copy).collect();
+        let texts: Vec<_> =
+            copies.iter().map(|copy| std::fs::read_to_string(copy).unwrap()).collect();
+        for (copy, text) in copies.iter().zip(&texts) {
+            let entry = text.lines().nth_back(1).unwrap();
+            // Only the last digit of the entry's time changes.
+            let (start, end) = entry.split_at(entry.find("Z\"").unwrap() - 1);
+            let digit = if end.starts_with('9') { '8' } else { '9' };
+            let invented = format!("{start}{digit}{}", &end[1..]);
+            std::fs::write(copy, text.replace(entry, &invented)).unwrap();
+        }
+        let error = refused(&mut self.ledger(&["recover"]));
+        assert!(error.contains("they can't be used"), "{error}");
+        assert_eq!(self.head(), before);
+        for (copy, text) in copies.iter().zip(texts) {
+            std::fs::write(copy, text).unwrap();
+        }
+    }
+
+    /// Lets two signers claim a longer log, one under the log's name and one under a later name.
+    fn claim_longer_logs(&mut self) {
+        let head = self.head();
+        let head = Head { position: Position::new(head.position.get() + 1000).unwrap(), ..head };
+        // The signers with the longest copies stay honest, because only they may have the last entry.
+        let mut signers: Vec<_> = self.strongroom.signers.iter_mut().collect();
+        signers.sort_by_key(|signer| log_copy(signer).metadata().unwrap().len());
+        for (name_number, signer) in (0..2).zip(signers) {
+            signer.stop();
+            let claim = SignedHead { name_number, head, signature: Bytes(vec![7; 64]) };
+            let opened = Journal::open::<Record>(&signer.data.join("journal")).unwrap();
+            opened.journal.append_durable(&[Record::SignedHead(claim)]).unwrap();
+            drop(opened);
+            signer.start();
+        }
     }
 }
 
@@ -123,7 +161,7 @@ fn log_copy(signer: &SignerProcess) -> PathBuf {
 fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     let root = tempfile::tempdir().unwrap();
     let mut house = House::found(root.path());
-    house.back_up();
+    house.with_backup("backup");
     let paid = house.withdraw();
     let (receipt, _) = house.strongroom.receipt(&paid, "transfer.confirmed");
     house.strongroom.server.stop();
@@ -136,32 +174,28 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     assert!(error.contains("restored older copy"), "{error}");
     assert!(error.contains("strongroom ledger recover"), "{error}");
 
-    // A whole disk was restored, so only the signers know that the log is too short.
+    // A whole disk was restored, so only the signers know that the log is too short, even after their own restart.
     std::fs::remove_file(house.strongroom.server.data.join("checkpoint")).unwrap();
-    let kept: Vec<_> = house.strongroom.signers.iter().map(log_copy).map(std::fs::read).collect();
-    house.strongroom.server.start();
-    let (transfer, proposal) = house.strongroom.desk.ask(&house.payment());
-    house.strongroom.desk.approve(&proposal);
-    house.is_not_paid(&transfer, "0 can be reached");
-    let view = house.strongroom.desk.initiator().get("/log/checkpoint");
-    assert_eq!(view.status, 503, "no witness cosigned it: {view:?}");
-    house.strongroom.server.stop();
-    let alarms = std::fs::read_to_string(house.strongroom.server.log()).unwrap();
-    assert!(alarms.contains("ALARM") && alarms.contains("ledger recover"), "{alarms}");
-    for (signer, before) in house.strongroom.signers.iter().zip(kept) {
-        assert_eq!(std::fs::read(log_copy(signer)).unwrap(), before.unwrap(), "{}", signer.id);
+    for signer in &mut house.strongroom.signers {
+        signer.stop();
+        signer.start();
     }
+    let older = house.head();
+    let error = house.strongroom.server.refuses();
+    assert!(error.contains("this log lacks") && error.contains("ledger recover"), "{error}");
+    assert_eq!(house.head(), older, "the server appended nothing");
 
-    // Entries that were written since are another history, which can't be continued with the
-    // signers' entries.
-    let from = log_copy(&house.strongroom.signers[0]);
-    let error = refused(house.ledger(&["recover"]).arg("--from").arg(&from));
-    assert!(error.contains("another entry"), "{error}");
-    house.restore();
-    let output = must(house.ledger(&["recover"]).arg("--from").arg(&from));
+    house.invented_entries_are_refused();
+    let output = must(&mut house.ledger(&["recover"]));
     assert!(output.contains("idempotency"), "{output}");
     let recovered = house.head();
     assert!(recovered.position.get() + 2 >= whole.position.get(), "{recovered:?} {whole:?}");
+
+    // The machine is lost. One command brings back keys, tokens and all entries, although signers claim more.
+    house.claim_longer_logs();
+    std::fs::remove_dir_all(&house.strongroom.server.data).unwrap();
+    house.with_backup("restore");
+    assert_eq!(house.head(), recovered);
     house.strongroom.server.start();
     let story = house.strongroom.desk.initiator().get(&format!("/transactions/{paid}")).ok();
     assert_eq!(story["transaction"]["state"], "confirmed");
@@ -200,8 +234,8 @@ impl House {
                     .programs
                     .signer()
                     .arg("status")
-                    .arg("--data")
-                    .arg(&signer.data),
+                    .arg("--config")
+                    .arg(signer.folder.join("signer.toml")),
             );
             let mut words = status.lines().next().unwrap().split_whitespace().skip(2);
             let position: u64 = words.next().unwrap().parse().unwrap();
@@ -218,11 +252,10 @@ impl House {
 
     fn sign(&self, draft: &Path, approver: usize) -> PathBuf {
         let person = &self.strongroom.desk.institution.approvers[approver];
-        let (key, passphrase) = person.key.as_ref().unwrap();
         let out = draft.with_extension(format!("signature-{approver}"));
         let mut sign = self.strongroom.desk.programs.server();
-        sign.args(["ledger", "resumption", "sign", "--person", &person.id, "--draft"]).arg(draft);
-        sign.arg("--key").arg(key).arg("--passphrase-file").arg(passphrase).arg("--out").arg(&out);
+        sign.args(["ledger", "resumption", "sign", "--draft"]).arg(draft);
+        sign.arg("--config").arg(person.config(&self.strongroom.desk.url)).arg("--out").arg(&out);
         assert!(must(&mut sign).contains("resumption"));
         out
     }
@@ -263,7 +296,8 @@ impl House {
 
     fn resume(&self, signer: usize, certificate: &Path) -> Command {
         let mut resume = self.strongroom.desk.programs.signer();
-        resume.arg("resume").arg("--data").arg(&self.strongroom.signers[signer].data);
+        let config = self.strongroom.signers[signer].folder.join("signer.toml");
+        resume.arg("resume").arg("--config").arg(config);
         resume.arg("--certificate").arg(certificate);
         resume
     }
@@ -282,7 +316,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     let (consumed, proposal) = house.strongroom.desk.ask(&payment);
     let approvers = house.strongroom.desk.institution.approvers.clone();
     house.strongroom.desk.approve_as(&approvers[0], &proposal).unwrap();
-    house.back_up();
+    house.with_backup("backup");
     house.strongroom.networks.utxo(NETWORK).signal("CONT");
     house.strongroom.settle(NETWORK, &approved);
     house.strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();

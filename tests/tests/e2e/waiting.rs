@@ -157,7 +157,7 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     assert_eq!(more.refused(), "difference-state");
     let mut credit = strongroom.desk.programs.server();
     credit.args(["difference", "credit", &difference, "--amount", &paid.to_string()]);
-    credit.args(["--server", &strongroom.desk.url, "--token-file"]).arg(&officer.token_file);
+    credit.arg("--config").arg(officer.config(&strongroom.desk.url));
     let output = credit.output().unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
     let answer: Value = serde_json::from_slice(&output.stdout).unwrap();

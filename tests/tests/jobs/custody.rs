@@ -14,12 +14,12 @@ use strongroom_commands::checkpoints::{
     Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Policy, Settings,
 };
 use strongroom_commands::proof::Proofs;
-use strongroom_commands::signers::{ClientIdentity, Limits, SignerHealth, Signers};
+use strongroom_commands::signers::{ClientIdentity, HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_domain::charter::Enrolment;
 use strongroom_domain::key::{Proof, Protocol};
-use strongroom_domain::{KeyId, SignerId};
-use strongroom_ledger::{LogKeys, Position, TreeHead};
+use strongroom_domain::{Bytes, KeyId, SignerId};
+use strongroom_ledger::{LogKeys, LogVerifier, Position, TreeHead};
 use strongroom_store::ReadLog as _;
 
 /// Signs checkpoints with the log's keys, and keeps the newest. Witnesses have cosigned what it keeps.
@@ -30,8 +30,15 @@ struct Notary {
 }
 
 impl CheckpointSigner for Notary {
-    fn sign(&self, _: &str, head: TreeHead) -> Result<String, String> {
+    fn sign(&self, _: &LogVerifier, head: TreeHead) -> Result<String, String> {
         Ok(self.keys.sign(head, clock()).unwrap().note().to_string())
+    }
+}
+
+/// No job needs these signatures, and signers ignore a wrong one.
+impl HeadSigner for Notary {
+    fn sign_head(&self, _: &Bytes, _: &str) -> Result<Bytes, String> {
+        Ok(Bytes::default())
     }
 }
 
@@ -89,7 +96,8 @@ impl Custody {
         let identity = ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
         let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
         let board = Board::new(None);
-        let signers = Signers::start(bus, &identity, endpoints, &board, Limits::default()).unwrap();
+        let head_signer: Arc<dyn HeadSigner> = Arc::<Notary>::clone(&self.notary);
+        let signers = Signers::start(bus, &identity, endpoints, &board, &head_signer).unwrap();
         worker.wake_on(signers.changes(), Wakeup::Signers);
         let parts = CheckpointParts {
             bus: bus.clone(),

@@ -33,7 +33,6 @@ pub(crate) const REFUSAL: &str = "its operator has locked the key away";
 pub(crate) struct NewSigner {
     identity: Identity,
     sealer: Sealer,
-    certificate_pem: String,
     folder: TempDir,
 }
 
@@ -41,11 +40,11 @@ impl NewSigner {
     pub(crate) fn create(name: &str) -> Self {
         let folder = folder();
         let source = quick_key();
-        let enrolment = Identity::create_under(folder.path(), name, &source).unwrap();
+        Identity::create_under(folder.path(), name, &source).unwrap();
         Journal::create(&folder.path().join("journal")).unwrap();
         LogCopy::create(&folder.path().join("log.jsonl")).unwrap();
         let (identity, sealer) = Identity::open_under(folder.path(), &source).unwrap();
-        Self { identity, sealer, certificate_pem: enrolment.link.unwrap().tls_certificate, folder }
+        Self { identity, sealer, folder }
     }
 
     pub(crate) fn enrolment(&self) -> Enrolment {
@@ -64,7 +63,7 @@ impl NewSigner {
 
     /// Opens it without a connection.
     pub(crate) fn open(self, genesis: Digest) -> (Signer, TempDir) {
-        let Self { identity, sealer, certificate_pem: _, folder } = self;
+        let Self { identity, sealer, folder } = self;
         let directory = folder.path().to_owned();
         let token = None;
         let vault = None;
@@ -80,29 +79,27 @@ impl NewSigner {
         faults: &Arc<Faults>,
     ) -> RunningSigner {
         let id = SignerId(self.identity.signer());
-        let server = CertificateDer::from_pem_slice(server_pem.as_bytes()).unwrap();
-        let tls = TlsAcceptor::from(self.identity.tls_config(server).unwrap());
-        let certificate_pem = self.certificate_pem.clone();
+        let server = Digest::of(&CertificateDer::from_pem_slice(server_pem.as_bytes()).unwrap());
+        let tls =
+            TlsAcceptor::from(self.identity.tls_config(move |shown| shown == server).unwrap());
         let (signer, folder) = self.open(genesis);
         let signer = Arc::new(signer);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         tokio::spawn(serve(listener, tls, signer, Arc::clone(faults)));
-        RunningSigner { id, address, certificate_pem, _folder: folder }
+        RunningSigner { id, address, _folder: folder }
     }
 }
 
 pub(crate) struct RunningSigner {
     pub(crate) id: SignerId,
     address: SocketAddr,
-    certificate_pem: String,
     _folder: TempDir,
 }
 
 impl RunningSigner {
     pub(crate) fn endpoint(&self) -> SignerEndpoint {
-        let certificate_pem = self.certificate_pem.clone().into_bytes();
-        SignerEndpoint { signer: self.id, address: self.address.to_string(), certificate_pem }
+        SignerEndpoint { signer: self.id, address: self.address.to_string() }
     }
 }
 
@@ -149,7 +146,9 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
     let answering = async { signer.answer(&body) };
     let answer = match order {
         // No job asks for these. The connection keeps its signer up to date with them.
-        Order::Status | Order::Extend { .. } | Order::Checkpoint { .. } => answering.await,
+        Order::Status | Order::Extend { .. } | Order::Read { .. } | Order::Checkpoint { .. } => {
+            answering.await
+        }
         Order::Step { work: Work::Reserves { .. }, .. } if faults.refuses_reserves() => {
             let refusal = Refusal::new(Rule::SignerKey, REFUSAL);
             serde_json::to_vec(&Reply::Refused(refusal)).unwrap()

@@ -422,6 +422,57 @@ impl Scenario for UndonePayment {
     }
 }
 
+fn node_with_used_nonce(request: &Value) -> Value {
+    match request["method"].as_str().unwrap() {
+        "eth_sendRawTransaction" => {
+            let error = json!({ "code": -32000, "message": "nonce too low" });
+            json!({ "jsonrpc": "2.0", "id": request["id"], "error": error })
+        }
+        "eth_getTransactionByHash" => answer(request, &Value::Null),
+        "eth_getTransactionCount" => answer(request, &json!("0x1")),
+        _ => ethereum_node(request, &payee(ETHEREUM)),
+    }
+}
+
+/// Its rejection proves nothing, so nobody is advised to abandon the payment until the node has all blocks again.
+#[test]
+fn a_rejected_payment_waits_for_a_node_that_lacks_blocks() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let transfer = SignedTransfer::prepare(&log).await.transfer;
+        let is_behind = Arc::new(AtomicBool::new(false));
+        let lacks_blocks = Arc::clone(&is_behind);
+        let respond = move |request: &Value| {
+            let mut request = request.clone();
+            let asks_for_tip = request["params"][0] == "latest";
+            if asks_for_tip && lacks_blocks.load(Ordering::Relaxed) {
+                request["params"][0] = json!("0x2");
+            }
+            node_with_used_nonce(&request)
+        };
+        let node = Node::start(&log, respond).await;
+        let bus = Bus::open(Arc::new(log.reopen()), clock).await.unwrap();
+        let nodes = client(ETHEREUM, node.address);
+        // The job `blocks` ends before the node falls behind, so it doesn't notice that first.
+        let mut watcher = Worker::new(&bus);
+        node.watch(&nodes, &bus, &mut watcher);
+        until(&"the tip", &watcher.handle(), || nodes.recorded_tip(ETHEREUM).is_some()).await;
+        drop(watcher);
+        is_behind.store(true, Ordering::Relaxed);
+
+        let mut worker = Worker::new(&bus);
+        let (signers, checkpoints) = super::institution::unreachable_signers(&bus);
+        worker.start(Transfers::new(bus.clone(), signers, checkpoints, nodes, Settings::default()));
+        let handle = worker.handle();
+        let waiting = || handle.waiting(Transfers::NAME, transfer);
+        let waits_for_node = || waiting().is_some_and(|wait| wait.reason.contains("lacks block 4"));
+        until(&"a wait for the node", &handle, waits_for_node).await;
+        assert!(handle.alarms().is_empty());
+        is_behind.store(false, Ordering::Relaxed);
+        until(&"an alarm", &handle, || waiting().is_some_and(|wait| wait.alarm.is_some())).await;
+    });
+}
+
 /// A signed transfer whose account nonce others have used.
 pub(crate) struct LostNonce {
     node: Node,
@@ -432,17 +483,11 @@ pub(crate) struct LostNonce {
 impl Scenario for LostNonce {
     async fn prepare(log: &FaultyLog) -> Self {
         let transfer = SignedTransfer::prepare(log).await.transfer;
-        let payee = payee(ETHEREUM);
-        let respond = move |request: &Value| match request["method"].as_str().unwrap() {
-            "eth_sendRawTransaction" => {
-                let error = json!({ "code": -32000, "message": "nonce too low" });
-                json!({ "jsonrpc": "2.0", "id": request["id"], "error": error })
-            }
-            "eth_getTransactionByHash" => answer(request, &Value::Null),
-            "eth_getTransactionCount" => answer(request, &json!("0x1")),
-            _ => ethereum_node(request, &payee),
-        };
-        Self { node: Node::start(log, respond).await, transfer, worker: Mutex::default() }
+        Self {
+            node: Node::start(log, node_with_used_nonce).await,
+            transfer,
+            worker: Mutex::default(),
+        }
     }
 
     fn start(&self, bus: &Bus, worker: &mut Worker) {

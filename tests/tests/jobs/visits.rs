@@ -103,7 +103,7 @@ impl RunningInstitution {
             .iter()
             .map(|record| LogEntry { entry: text(&record.bytes), payload: text(&record.payload) });
         let orders = [
-            Order::Extend { entries: entries.collect() },
+            Order::Extend { entries: entries.collect(), signed_head: None },
             Order::Checkpoint { checkpoint: self.custody.checkpoint() },
         ];
         orders.map(|order| serde_json::to_string(&order).unwrap() + "\n").concat()

@@ -34,7 +34,7 @@ impl Party {
     }
 }
 
-/// Whether the custody server accepts a signer that presents `chain` with `key`, if `pinned` is configured.
+/// Whether the custody server accepts a signer that presents `chain` with `key`, if `pinned` is in the charter.
 async fn talks(
     pinned: &Party,
     chain: Vec<CertificateDer<'static>>,
@@ -42,8 +42,9 @@ async fn talks(
     versions: &[&'static SupportedProtocolVersion],
 ) -> bool {
     let us = Party::new();
-    let identity = ClientIdentity { certificate: us.certificate.clone(), key: us.private() };
-    let ours = client_config(&identity, pinned.certificate.clone()).unwrap();
+    let identity =
+        ClientIdentity { certificate: us.certificate.clone(), key: Arc::new(us.private()) };
+    let ours = client_config(&identity, Digest::of(&pinned.certificate)).unwrap();
     let provider = Arc::new(ring::default_provider());
     // Unlike `with_single_cert`, this doesn't demand that the key belongs to the certificate.
     let signing_key = provider.key_provider.load_private_key(key).unwrap();

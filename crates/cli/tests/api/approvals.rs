@@ -2,7 +2,7 @@
 //! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
 
 use serde_json::json;
-use strongroom_client::{Approve, Say, ServerArguments};
+use strongroom_client::{Approve, Say, UserConfigFile};
 use strongroom_domain::charter::Role;
 
 use crate::house::{House, Running, payment, person};
@@ -17,15 +17,7 @@ async fn request_payment(house: &House, server: &Running, maker: &str) -> String
 fn approval_by_ada(house: &House, server: &Running, proposal: &str) -> Approve {
     Approve {
         proposal: Some(proposal.parse().unwrap()),
-        at: ServerArguments { server: server.url.clone(), token_file: house.path("ada.token") },
-        key: strongroom_client::KeyArguments {
-            key: Some(house.path("ada.key")),
-            passphrase_file: Some(house.path("ada.passphrase")),
-            pkcs11_module: None,
-            token_label: None,
-            key_label: None,
-            pin_file: None,
-        },
+        config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
         decline: false,
         yes: true,
         follow: false,

@@ -6,7 +6,7 @@ use std::path::Path;
 use strongroom_api::config::Config;
 use strongroom_server::Server;
 
-use crate::house::{House, say};
+use crate::house::{House, key_config, say};
 
 #[tokio::test]
 async fn the_log_begins_with_what_founding_printed() {
@@ -26,9 +26,9 @@ fn a_log_can_be_founded_only_once() {
     let house = House::new();
     let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
     let signatures = ["ada.signature", "bob.signature", "cyd.signature"].map(path);
-    let data = path("data");
+    let config = path("founding.toml");
     let draft = path("draft.json");
-    let command = ["charter", "found", "--data", &data, "--draft", &draft, "--signature"];
+    let command = ["charter", "found", "--config", &config, "--draft", &draft];
     let signatures: Vec<_> = signatures.iter().map(String::as_str).collect();
     let refused = say(&[&command[..], &signatures].concat()).unwrap_err();
     assert!(refused.to_string().contains("charter-state"), "{refused}");
@@ -45,20 +45,9 @@ fn only_its_people_can_sign_the_founding_statement() {
     assert!(shown.contains("key ceremonies needs 2 of board"));
     let public = say(&["key", "show", &path("ada.key")]).unwrap();
     assert!(shown.contains(public["public_key"].as_str().unwrap()));
-    let refused = say(&[
-        "charter",
-        "sign",
-        "--draft",
-        &path("draft.json"),
-        "--person",
-        "00000000-0000-4000-8000-000000000002",
-        "--key",
-        &path("ada.key"),
-        "--passphrase-file",
-        &path("ada.passphrase"),
-        "--out",
-        &path("forged"),
-    ]);
+    let bob = key_config(&house.path(""), "bob");
+    let command = ["charter", "sign", &path("draft.json"), "--yes", "--config", &bob];
+    let refused = say(&[&command[..], &["--out", &path("forged")]].concat());
     assert!(refused.unwrap_err().to_string().contains("approval-key-unknown"));
 }
 
@@ -68,10 +57,10 @@ fn a_passphrase_that_others_can_read_is_refused() {
     let house = House::new();
     let file = house.path("passphrase");
     std::fs::set_permissions(&file, std::fs::Permissions::from_mode(0o644)).unwrap();
-    let data = house.path("other");
+    let out = house.path("other");
     let file = file.to_str().unwrap().to_owned();
-    let data = data.to_str().unwrap();
-    let refused = say(&["init", "--data", data, "--passphrase-file", &file]).unwrap_err();
+    let out = out.to_str().unwrap();
+    let refused = say(&["key", "new", "--out", out, "--passphrase-file", &file]).unwrap_err();
     assert!(refused.to_string().contains("chmod 600"), "{refused}");
 }
 
@@ -102,19 +91,20 @@ fn a_token_gives_only_roles_that_the_charter_gives() {
     let refused = issue(ian, "approver", "a").unwrap_err();
     assert!(refused.to_string().contains("role-missing"), "{refused}");
     assert!(issue("00000000-0000-4000-8000-00000000ffff", "auditor", "b").is_err());
+    assert!(!house.path("a").exists(), "a refused command leaves no file");
     issue(ian, "initiator", "c").unwrap();
     let mode = std::fs::metadata(path("c")).unwrap().permissions().mode();
     assert_eq!(mode & 0o777, 0o600);
-    // An existing file isn't overwritten, and a token that nobody got is revoked.
+    // An existing file isn't overwritten, and no token is created that nobody gets.
     assert!(issue(ian, "initiator", "c").is_err());
     let listed = house.say_token("list", &[]).unwrap();
     let listed = listed.as_array().unwrap();
     let in_force = listed.iter().filter(|token| token["revoked_at"].is_null()).count();
     // Each of the six people had one before.
-    assert_eq!((listed.len(), in_force), (8, 7));
+    assert_eq!((listed.len(), in_force), (7, 7));
     std::fs::rename(path("data/log.db"), path("elsewhere.db")).unwrap();
     let refused = house.say_token("list", &[]).unwrap_err();
-    assert!(refused.to_string().contains("add --log"), "{refused}");
+    assert!(refused.to_string().contains("[log_store]"), "{refused}");
 }
 
 #[tokio::test]

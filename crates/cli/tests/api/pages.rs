@@ -33,12 +33,10 @@ async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
 async fn people_are_named_beside_the_statement_until_erasure() {
     let house = House::new();
     let path = |name: &str| house.path(name).display().to_string();
-    let data = path("data");
-    let passphrase = path("passphrase");
     let file = path("names.json");
     let store = |names: Value| {
         std::fs::write(&file, names.to_string()).unwrap();
-        say(&["names", &file, "--data", &data, "--passphrase-file", &passphrase])
+        say(&["names", &file, "--config", &house.server_config()])
     };
     let server = house.serve().await;
     let body = payment(house.account, house.wallet, 5000, &house.allowed);

@@ -74,15 +74,15 @@ async fn a_dry_run_decides_about_all_past_requests() {
                     [[rule]]\nid = \"fees\"\nfee-cap = { most = \"0.001 litecoin-regtest/ltc\" }\n";
     fs::write(&policy, proposed).unwrap();
     let policy = text(&policy);
-    let data = text(&house.path("data"));
+    let config = house.server_config();
     // While the server runs.
-    let result = say(&["policy", "dry-run", &policy, "--data", &data, "--json"]).unwrap();
+    let result = say(&["policy", "dry-run", &policy, "--config", &config, "--json"]).unwrap();
     assert_eq!(result["requests"], 2, "{result}");
     let differ = result["differ"].as_array().unwrap();
     assert_eq!(differ.len(), 1, "{result}");
     assert_eq!(differ[0]["differences"][0]["difference"], "refused");
     assert!(differ[0]["differences"][0]["reason"].to_string().contains("small"), "{result}");
-    let result = say(&["policy", "dry-run", &policy, "--data", &data]).unwrap();
+    let result = say(&["policy", "dry-run", &policy, "--config", &config]).unwrap();
     let result = result.as_str().unwrap();
     assert!(result.contains("1 of 2 requests"), "{result}");
     assert!(result.contains("0.01000000 LTC"), "{result}");
@@ -93,14 +93,14 @@ async fn a_dry_run_decides_about_all_past_requests() {
 async fn a_policy_file_is_proposed_as_the_next_version() {
     let house = House::new();
     let server = house.serve().await;
-    let data = text(&house.path("data"));
-    let in_force = say(&["policy", "show", "--data", &data]).unwrap();
+    let config = house.server_config();
+    let in_force = say(&["policy", "show", "--config", &config]).unwrap();
     let more = "[[rule]]\nid = \"pause\"\ndelay = \"1h\"\n";
     let policy = house.path("proposed.toml");
     fs::write(&policy, format!("{}\n{more}", in_force.as_str().unwrap())).unwrap();
     let policy = text(&policy);
-    let token = text(&house.path("ian.token"));
-    let propose = ["policy", "propose", &policy, "--server", &server.url, "--token-file", &token];
+    let user_config = text(&house.user_config("ian", &server.url));
+    let propose = ["policy", "propose", &policy, "--config", &user_config];
     let proposal = say(&propose).unwrap()["proposal"].as_str().unwrap().to_owned();
     let approval = server.get(&house.token("bob"), &format!("/approvals/{proposal}")).await;
     let statement = approval.text("statement");

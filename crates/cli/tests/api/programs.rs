@@ -14,7 +14,7 @@ use axum::{
 };
 use serde_json::{Value, json};
 use strongroom_api::clock;
-use strongroom_client::{Approve, KeyArguments, ServerArguments};
+use strongroom_client::{Approve, UserConfigFile};
 use strongroom_commands::Request;
 use strongroom_domain::{
     AccountId, Actor, ClientId, Command, Date, Network, Timestamp, proposal::Subject,
@@ -246,15 +246,9 @@ impl ProxiedHouse {
     }
 
     async fn follow_asking(&self, url: String, work: impl Future<Output = ()>) {
-        let token_file = self.house.path("ada.token");
         let arguments = Approve {
             proposal: None,
-            at: ServerArguments { server: self.proxy_url.clone(), token_file },
-            key: KeyArguments {
-                key: Some(self.house.path("ada.key")),
-                passphrase_file: Some(self.house.path("ada.passphrase")),
-                ..KeyArguments::default()
-            },
+            config: UserConfigFile { config: Some(self.house.user_config("ada", &self.proxy_url)) },
             decline: false,
             yes: false,
             follow: true,

@@ -25,7 +25,7 @@ fn log_of(house: &House, origin: &str) -> LogVerifier {
 pub(crate) fn origin(house: &House) -> String {
     let draft: serde_json::Value =
         serde_json::from_slice(&fs::read(house.path("draft.json")).unwrap()).unwrap();
-    format!("strongroom/{}", draft["log"].as_str().unwrap())
+    format!("strongroom/{}", draft["charter"]["log"].as_str().unwrap())
 }
 
 /// Starts a server, and the outside witnesses without which no checkpoint counts.
@@ -205,7 +205,7 @@ async fn missing_tiles_and_receipts_are_not_found() {
     assert_eq!(answer["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 3);
     let receipt: Receipt = answer["data"]["receipt"].as_str().unwrap().parse().unwrap();
     assert_eq!(receipt.verify(&policy).unwrap().position().get(), 1);
-    let metrics = server.raw("/metrics", None).await.text();
+    let metrics = server.metrics().await;
     assert!(metrics.contains("strongroom_checkpoint_cosignatures 3"), "{metrics}");
     server.stop().await;
 }

@@ -97,9 +97,9 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     server.post(&ian, &sign, "-", &json!({})).await.is_problem(422, "refused/transfer-state");
     let listed = server.get(&eve, "/transactions?state=refused").await;
     assert_eq!(listed.body["items"][0]["transaction"], id);
-    let metrics = server.send("GET", "/metrics", &[], "").await;
+    assert_eq!(server.raw("/metrics", Some(&eve)).await.status, 404, "only `monitor` has them");
     let counted = "strongroom_commands_not_done_total{why=\"destination-allowlist\"} 1";
-    assert!(metrics.body.as_str().unwrap().contains(counted));
+    assert!(server.metrics().await.contains(counted));
     let failures = server.get(&eve, "/failures").await;
     let counted = json!({ "rule": "destination-allowlist", "count": 1 });
     assert!(failures.body["commands"].as_array().unwrap().contains(&counted), "{failures:?}");

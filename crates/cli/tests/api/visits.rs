@@ -22,7 +22,9 @@ const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";
 async fn enrol(house: &House, server: &Running) {
     let identity_key = hex::encode(seeded(110).verifying_key().to_bytes());
     let sealing_key = "7a".repeat(32);
-    let enrol = json!({ "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key });
+    let enrol = json!({
+        "id": SIGNER, "identity_key": identity_key, "sealing_key": sealing_key, "label": "vault-1",
+    });
     let request = json!({ "subject": { "signers": { "enrol": enrol } } });
     let response = server.post(&house.token("ian"), "/proposals", "s", &request).await;
     assert_eq!(response.status, 202, "{response:?}");
@@ -111,6 +113,7 @@ async fn custodians_are_reminded_of_a_signer_unvisited_for_months() {
         let mut alarms = alarms.as_array().unwrap().iter();
         if let Some(alarm) = alarms.find(|alarm| alarm["subject"] == SIGNER) {
             assert_eq!(alarm["role"], "key-custodian");
+            assert_eq!(alarm["label"], "vault-1");
             let reason = alarm["reason"].as_str().unwrap();
             assert!(reason.starts_with("nobody has visited the signer"), "{reason}");
             server.stop().await;

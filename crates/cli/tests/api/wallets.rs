@@ -208,7 +208,7 @@ async fn a_key_says_whose_share_has_no_backup() {
     assert_eq!(refused.body["rule"], "key-backup", "{refused:?}");
     let forbidden = server.post(&eve, &format!("{path}/drills"), "d", &word).await;
     assert_eq!(forbidden.status, 403, "{forbidden:?}");
-    let metrics = server.raw("/metrics", None).await.text();
+    let metrics = server.metrics().await;
     assert!(metrics.contains("strongroom_recovery_drills_overdue 0\n"), "{metrics}");
     assert!(!metrics.contains("strongroom_shares_without_backup 0\n"), "{metrics}");
     server.stop().await;

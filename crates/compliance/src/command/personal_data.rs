@@ -13,7 +13,7 @@ use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::clock;
-use strongroom_client::{KeyArguments, Say, parse_label, read_file, read_json};
+use strongroom_client::{Say, UserConfigFile, parse_label, read_file, read_json};
 use strongroom_domain::{
     ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, clients::ClientStatus,
     policy::Label, subjects::Purpose,
@@ -109,12 +109,8 @@ pub struct Sign {
     /// The log's id, as in the charter.
     #[arg(long)]
     log: LogId,
-    /// Your id in the charter.
-    #[arg(long)]
-    person: PersonId,
-    /// Your approval key.
     #[command(flatten)]
-    key: KeyArguments,
+    config: UserConfigFile,
     /// Where to write the signature.
     #[arg(long)]
     out: PathBuf,
@@ -250,12 +246,14 @@ fn export(
 impl Sign {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let order: Order = read_json(&self.order)?;
-        let text = order.text(self.log, self.person);
+        let config = self.config.read()?;
+        let person = config.person_id()?;
+        let text = order.text(self.log, person);
         say.text(&text)?;
-        let key = self.key.open()?;
+        let key = config.approval_key()?;
         let evidence = Evidence::Signature { signature: key.sign(&text)? };
         let key = key.public().public().clone();
-        let signature = OrderSignature { person: self.person, key, evidence };
+        let signature = OrderSignature { person, key, evidence };
         write_durably(&self.out, &serde_json::to_vec_pretty(&signature)?, Existing::Keep)?;
         Ok(())
     }

@@ -1,8 +1,8 @@
-//! Changes people, machines, governance or witnesses. Approvers read the present state and the new one.
+//! Changes people, machines, governance, witnesses or the log's keys. Approvers read the present state and the new one.
 
 use super::{ApprovedProposal, Question};
 use crate::{
-    Aggregate as _, PersonId, Refusal, State, Stream,
+    Aggregate as _, Bytes, Digest, PersonId, Refusal, Rule, State, Stream,
     charter::{CharterInForce, Command, Machine, PeopleChange, PeopleChanged, Role},
     decision::Events,
     policy::Label,
@@ -15,6 +15,14 @@ use std::{collections::BTreeSet, fmt::Write as _};
 
 impl Question for PeopleChange {
     fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+        // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
+        if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
+            let reason = format!(
+                "proof of reserves {} is open: seal or abort it before the log's keys change",
+                epoch.number
+            );
+            return Err(Refusal::new(Rule::ReservesState, reason));
+        }
         let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
         let events = state.charter.decide(Command::ChangePeople(changed))?;
         Ok(Events::default().with(Stream::Charter, events))
@@ -79,7 +87,17 @@ fn describe(charter: &CharterInForce, change: &PeopleChange) -> String {
             let _ = write!(text, "from then on:\n{}", witnesses(&next));
             text
         }
+        PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => format!(
+            "CHANGE THE KEYS THAT SIGN THE LOG\ntoday:\n{}from then on:\n{}\
+             The log gets a new name. Its outside witnesses and auditors need its new policy.\n",
+            describe_log_keys(&charter.log_key, &charter.log_key_ml_dsa_44),
+            describe_log_keys(log_key, log_key_ml_dsa_44)
+        ),
     }
+}
+
+fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> String {
+    format!("  ed25519 {ed25519}\n  ml-dsa-44 SHA-256 {}\n", Digest::of(ml_dsa_44.as_slice()))
 }
 
 /// Lists what is gone, what is new and what stays.

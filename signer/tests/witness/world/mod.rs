@@ -32,7 +32,7 @@ pub(crate) struct World {
     pub(crate) me: SignerId,
 }
 
-fn passphrase() -> Secret {
+pub(crate) fn passphrase() -> Secret {
     Secret::new(b"open sesame".to_vec())
 }
 
@@ -155,7 +155,7 @@ pub(crate) fn head(signer: &Signer) -> Head {
 /// Sends the entries of `log` that the signer lacks.
 pub(crate) fn push(signer: &Signer, log: &Log) -> Reply {
     let from = usize::try_from(head(signer).position.get()).unwrap();
-    ask(signer, &Order::Extend { entries: log.entries[from..].to_vec() })
+    ask(signer, &Order::Extend { entries: log.entries[from..].to_vec(), signed_head: None })
 }
 
 #[track_caller]

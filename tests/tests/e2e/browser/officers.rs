@@ -42,11 +42,8 @@ fn officer(deployment: &Deployment) -> Client {
     let file = deployment.root.join("compliance.token");
     let id = &desk.institution.approvers[1].id;
     let mut issue = desk.programs.server();
-    issue.args(["token", "issue", "--person", id, "--role", "compliance", "--data"]);
-    issue
-        .arg(&deployment.server.data)
-        .arg("--passphrase-file")
-        .arg(deployment.server.folder.join("passphrase"));
+    issue.args(["token", "issue", "--person", id, "--role", "compliance", "--config"]);
+    issue.arg(deployment.server.config());
     let issued = issue.arg("--out").arg(&file).output().unwrap();
     assert!(issued.status.success(), "{issued:?}");
     Client::new(&desk.url, &file)

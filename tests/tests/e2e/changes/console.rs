@@ -37,7 +37,7 @@ impl House {
 
     fn console_at(&self, server: &str, person: &Person, arguments: &[&str]) -> CommandOutput {
         let mut command = self.strongroom.desk.programs.server();
-        command.args(arguments).args(["--server", server, "--token-file"]).arg(&person.token_file);
+        command.args(arguments).arg("--config").arg(person.config(server));
         let output = command.output().unwrap();
         let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();
         let answers = answers.collect::<Result<_, _>>().unwrap();
@@ -121,7 +121,7 @@ fn holders_are_changed_by_commands_with_clear_errors() {
 }
 
 fn enrolment(house: &House, signer: usize) -> String {
-    house.strongroom.signers[signer].enrolment().display().to_string()
+    house.strongroom.signers[signer].card().display().to_string()
 }
 
 /// Creates a Litecoin wallet with a key of its own. Returns the ids of both.

@@ -58,7 +58,9 @@ impl SignerMachine {
         machine.id = text(&serde_json::from_str(&enrolment).unwrap(), "signer");
         let mut pin = desk.programs.signer();
         pin.arg("pin").arg("--data").arg(machine.data());
-        let pinned = pin.args(["--genesis", &desk.institution.genesis]).output().unwrap();
+        // No server connects to this signer, so the second half of the pin has no effect.
+        pin.arg(format!("{}:{}", desk.institution.genesis, "0".repeat(64)));
+        let pinned = pin.output().unwrap();
         assert!(pinned.status.success());
         machine
     }
@@ -170,8 +172,8 @@ pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
 /// `strongroom …` as the initiator.
 fn server(desk: &Desk, arguments: &[&str]) -> Command {
     let mut command = desk.programs.server();
-    command.args(arguments).args(["--server", &desk.url, "--token-file"]);
-    command.arg(&desk.institution.initiator.token_file).stdin(Stdio::null());
+    command.args(arguments).arg("--config");
+    command.arg(desk.institution.initiator.config(&desk.url)).stdin(Stdio::null());
     command
 }
 

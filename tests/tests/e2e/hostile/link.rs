@@ -37,7 +37,7 @@ pub(super) fn commit(transfer: TransferId, attempt: u32) -> Order {
 /// Longer than any order takes.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-pub(super) struct Link(Way);
+pub(crate) struct Link(Way);
 
 enum Way {
     /// A signer's process.
@@ -66,9 +66,11 @@ impl Link {
     }
 
     /// `None` connects without a client certificate.
-    pub(super) fn open(signer: &SignerProcess, identity: Option<&TlsIdentity>) -> Self {
+    pub(crate) fn open(signer: &SignerProcess, identity: Option<&TlsIdentity>) -> Self {
         let mut roots = RootCertStore::empty();
-        roots.add(CertificateDer::from_pem_file(signer.certificate()).unwrap()).unwrap();
+        roots
+            .add(CertificateDer::from_pem_slice(signer.certificate().as_bytes()).unwrap())
+            .unwrap();
         let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_protocol_versions(&[&TLS13])
             .unwrap()
@@ -95,7 +97,7 @@ impl Link {
     }
 
     /// Sends a frame and reads the next one. Fails if the signer closes the connection.
-    pub(super) fn exchange(&mut self, body: &[u8]) -> std::io::Result<Vec<u8>> {
+    pub(crate) fn exchange(&mut self, body: &[u8]) -> std::io::Result<Vec<u8>> {
         match &self.0 {
             Way::Connected(_) => {}
             Way::Called(signer) => {
@@ -119,13 +121,13 @@ impl Link {
         Ok(body)
     }
 
-    pub(super) fn ask(&mut self, order: &Order) -> Reply {
+    pub(crate) fn ask(&mut self, order: &Order) -> Reply {
         let answer = self.exchange(&serde_json::to_vec(order).unwrap()).unwrap();
         serde_json::from_slice(&answer).unwrap()
     }
 
     pub(super) fn push(&mut self, entries: &[LogEntry]) -> Reply {
-        self.ask(&Order::Extend { entries: entries.to_vec() })
+        self.ask(&Order::Extend { entries: entries.to_vec(), signed_head: None })
     }
 
     /// The last entry that the signer has.

@@ -346,7 +346,7 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let checkpoint = world.forge.counting();
         let cosign = world.forge.cosign(cosigned);
         let orders = [
-            Order::Extend { entries },
+            Order::Extend { entries, signed_head: None },
             cosign,
             Order::Checkpoint { checkpoint },
             commit(transfer, 1),

@@ -42,7 +42,7 @@ mod governed;
 // False orders for the institution's Lightning node.
 mod lightning;
 // A connection to a signer with the server's TLS key.
-mod link;
+pub(crate) mod link;
 // Orders at the wrong time, and signers with old disks.
 mod lives;
 // The keys of the log and of the outside witnesses.

@@ -18,6 +18,7 @@ use strongroom_signer::{
     journal::Journal,
     log_copy::LogCopy,
     order::{Signer, SignerParts},
+    transport::PinnedServers,
 };
 use strongroom_tests::{
     custodian::quick_key,
@@ -26,7 +27,7 @@ use strongroom_tests::{
 
 use super::{forge::clock, link::Link};
 
-/// Creates a signer's files, like `strongroom-signer init`.
+/// Creates a signer's files, like `strongroom-signer setup`.
 pub(super) fn init(data: &Path, name: &str) -> identity::Enrolment {
     let enrolment = Identity::create_under(data, name, &quick_key()).unwrap();
     Journal::create(&data.join("journal")).unwrap();
@@ -47,12 +48,9 @@ pub(super) fn open(data: &Path, genesis: Digest, stores: KeyStores) -> Signer {
 }
 
 /// The server's TLS key, and the only certificate that signers' processes accept.
-pub(super) fn server_identity(root: &Path) -> TlsIdentity {
+pub(super) fn server_identity() -> TlsIdentity {
     let CertifiedKey { cert, signing_key } =
         generate_simple_self_signed(vec!["strongroom".to_owned()]).unwrap();
-    let data = root.join("server/data");
-    std::fs::create_dir_all(&data).unwrap();
-    std::fs::write(data.join("server.pem"), cert.pem()).unwrap();
     let key = Secret::new(signing_key.serialize_der());
     TlsIdentity { certificate: cert.der().to_vec(), key }
 }
@@ -90,8 +88,9 @@ impl ConnectedSigner {
         Self { root: root.to_owned(), number, data, enrolment, host: Host::TestProgram(None) }
     }
 
-    /// Configures the genesis entry of the log that the signer will follow.
-    pub(super) fn pin(&self, genesis: Digest) {
+    /// Configures the genesis entry of the log that the signer will follow, and its server.
+    pub(super) fn pin(&self, genesis: Digest, server: &TlsIdentity) {
+        PinnedServers::new(&self.data).replace(Digest::of(&server.certificate)).unwrap();
         std::fs::write(self.data.join("genesis"), format!("{genesis}\n")).unwrap();
     }
 

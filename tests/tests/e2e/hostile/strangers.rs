@@ -18,7 +18,7 @@ const STATUS: &[u8] = br#"{"ask":"status"}"#;
 fn only_the_configured_server_gets_an_answer() {
     let root = tempfile::tempdir().unwrap();
     let mut world = World::found(root.path(), clock());
-    let other = server_identity(&root.path().join("other"));
+    let other = server_identity();
     let custody = world.custody(Network::LITECOIN_REGTEST);
     world.signers[0].move_to_process();
     let answered = Link::open(world.signers[0].process(), None).exchange(STATUS);

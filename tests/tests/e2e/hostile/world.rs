@@ -48,14 +48,14 @@ impl World {
     /// Creates a log whose first entry has the time `time`, and starts every signer with it.
     pub(super) fn found(root: &Path, time: Timestamp) -> Self {
         let root = root.canonicalize().unwrap();
-        let identity = server_identity(&root);
+        let identity = server_identity();
         let mut signers: Vec<_> =
             (1..=OFFLINE).map(|number| ConnectedSigner::init(&root, number)).collect();
         let offline = OfflineMachine::init();
         let enrolled = signers.iter().map(|signer| &signer.enrolment).chain([&offline.enrolment]);
         let forge = Forge::found(enrolled.cloned().collect(), time);
         for signer in &mut signers {
-            signer.pin(forge.genesis());
+            signer.pin(forge.genesis(), &identity);
             signer.start();
         }
         Self { signers, offline, cosigners: [0, 1], identity, forge, payer: None }

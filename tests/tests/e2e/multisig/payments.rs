@@ -98,8 +98,8 @@ pub(crate) fn psbt(house: &Deployment, arguments: &[&str]) -> Result<Value, Stri
 
 pub(crate) fn command(house: &Deployment, arguments: &[&str]) -> Result<Value, String> {
     let mut command = house.desk.programs.server();
-    command.args(arguments).args(["--server", &house.desk.url]);
-    command.arg("--token-file").arg(&house.desk.institution.initiator.token_file);
+    command.args(arguments);
+    command.arg("--config").arg(house.desk.institution.initiator.config(&house.desk.url));
     let done = command.stdin(Stdio::null()).output().unwrap();
     if done.status.success() {
         Ok(serde_json::from_slice(&done.stdout).unwrap())

@@ -67,6 +67,8 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     desk.attempt(&transfer, 2, "authorised_at");
     desk.strongroom.server.kill();
     desk.mine();
+    // A server starts only once a signer answers. One alone can't sign.
+    desk.strongroom.signers[0].signal("CONT");
     desk.strongroom.server.start();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
     desk.signers("CONT");

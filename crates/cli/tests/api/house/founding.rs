@@ -25,6 +25,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_secrets::{Sealer, read_secret};
+use strongroom_server::data_directory::DataDirectory;
 use strongroom_store::{LogLocation, Options};
 use tempfile::TempDir;
 
@@ -114,41 +115,28 @@ impl Template {
         let stranger = address(2);
         write_private(Path::new(&path("passphrase")), "the server's passphrase\n");
         write_private(Path::new(&path("ada.passphrase")), "ada's passphrase\n");
-        say(&["init", "--data", &path("data"), "--passphrase-file", &path("passphrase")]).unwrap();
+        let passphrase = read_secret(Path::new(&path("passphrase"))).unwrap();
+        DataDirectory::create(Path::new(&path("data")), &passphrase).unwrap();
         let ada = (path("ada.key"), path("ada.passphrase"));
         say(&["key", "new", "--out", &ada.0, "--passphrase-file", &ada.1]).unwrap();
         for (number, id) in SIGNERS.iter().enumerate() {
             fs::write(path(&format!("signer-{number}.json")), enrolment(number, id)).unwrap();
         }
         fs::write(path("charter.toml"), specification(&allowed)).unwrap();
-        let spec = path("charter.toml");
+        let config = path("founding.toml");
+        fs::write(&config, "data = \"data\"\npassphrase_file = \"passphrase\"\n").unwrap();
         let data = path("data");
         let draft = path("draft.json");
-        say(&["charter", "draft", "--spec", &spec, "--data", &data, "--out", &draft]).unwrap();
+        say(&["charter", "draft", "--config", &config, "--out", &draft]).unwrap();
         let out = path("ada.signature");
-        let id = person("ada").to_string();
-        let (key, passphrase) = ada;
-        say(&[
-            "charter",
-            "sign",
-            "--draft",
-            &draft,
-            "--person",
-            &id,
-            "--key",
-            &key,
-            "--passphrase-file",
-            &passphrase,
-            "--out",
-            &out,
-        ])
-        .unwrap();
+        let ada_config = key_config(folder.path(), "ada");
+        say(&["charter", "sign", &draft, "--yes", "--config", &ada_config, "--out", &out]).unwrap();
         let signatures = ["bob", "cyd"].map(|name| sign(Path::new(&draft), name));
         let [bob, cyd] = signatures.map(|path| path.to_str().unwrap().to_owned());
-        let command = ["charter", "found", "--data", &data, "--draft", &draft, "--signature"];
-        let founded = say(&[&command[..], &[&out, &bob, &cyd]].concat()).unwrap();
+        let command =
+            ["charter", "found", "--config", &config, "--draft", &draft, &out, &bob, &cyd];
+        let founded = say(&command).unwrap();
         let stock = ledger::stock(Path::new(&data));
-        let passphrase = read_secret(Path::new(&path("passphrase"))).unwrap();
         let sealer = Arc::new(Sealer::open(Path::new(&data), &passphrase).unwrap());
         issue_tokens(folder.path(), &sealer);
         Self {
@@ -163,6 +151,14 @@ impl Template {
             stranger,
         }
     }
+}
+
+/// Writes a configuration with which this person signs with Ada's key. Returns its path.
+pub(crate) fn key_config(folder: &Path, name: &str) -> String {
+    let path = folder.join(format!("{name}-signs.toml"));
+    let key = "key_file = \"ada.key\"\npassphrase_file = \"ada.passphrase\"";
+    fs::write(&path, format!("person = \"{}\"\n{key}\n", person(name))).unwrap();
+    path.to_str().unwrap().to_owned()
 }
 
 /// Gives everybody a token for all their roles. The command line would derive the key each time.
@@ -182,7 +178,7 @@ fn issue_tokens(folder: &Path, sealer: &Arc<Sealer>) {
     });
 }
 
-/// What `strongroom-signer init` writes.
+/// A signer's `enrolment.json`.
 fn enrolment(number: usize, id: &str) -> String {
     let seed = 100 + u8::try_from(number).unwrap();
     json!({
@@ -234,7 +230,8 @@ fn specification(allowed: &Address) -> String {
 
 /// Signs the draft as another approver, as their own `charter sign` would.
 fn sign(draft: &Path, name: &str) -> PathBuf {
-    let charter: CharterText = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
+    let mut file: Value = serde_json::from_slice(&fs::read(draft).unwrap()).unwrap();
+    let charter: CharterText = serde_json::from_value(file["charter"].take()).unwrap();
     let key = approval_key(name);
     let signature = key.sign(statement::founding(&charter).as_bytes());
     let signed = FoundingSignature {
@@ -243,6 +240,6 @@ fn sign(draft: &Path, name: &str) -> PathBuf {
         signature: Bytes(signature.to_bytes().to_vec()),
     };
     let path = draft.with_file_name(format!("{name}.signature"));
-    fs::write(&path, serde_json::to_vec(&signed).unwrap()).unwrap();
+    fs::write(&path, json!({ "founding": signed }).to_string()).unwrap();
     path
 }

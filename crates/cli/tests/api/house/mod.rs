@@ -10,7 +10,7 @@ mod server;
 mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
-pub(crate) use founding::{PEOPLE, Template, person, say, write_private};
+pub(crate) use founding::{PEOPLE, Template, key_config, person, say, write_private};
 pub(crate) use people::{TestClock, approve};
 pub(crate) use server::{Running, payment};
 pub(crate) use witnesses::Witnesses;
@@ -76,9 +76,28 @@ impl House {
 
     /// Runs a command of `strongroom token`.
     pub(crate) fn say_token(&self, command: &str, arguments: &[&str]) -> Result<Value> {
-        let path = |name: &str| self.path(name).to_str().unwrap().to_owned();
-        let place = ["--data", &path("data"), "--passphrase-file", &path("passphrase")];
-        say(&[&["token", command][..], &place, arguments].concat())
+        say(&[&["token", command, "--config", &self.server_config()][..], arguments].concat())
+    }
+
+    /// The path of the last server's configuration. If there was none, a minimal one is written.
+    pub(crate) fn server_config(&self) -> String {
+        let path = self.path("strongroom.toml");
+        if !path.exists() {
+            self.configured("");
+        }
+        path.to_str().unwrap().to_owned()
+    }
+
+    /// Writes a person's configuration for the server at this URL. Only Ada has the key that it names.
+    pub(crate) fn user_config(&self, name: &str, url: &str) -> PathBuf {
+        let config = format!(
+            "server = \"{url}\"\ntoken_file = \"{name}.token\"\nperson = \"{}\"\n\
+             key_file = \"{name}.key\"\npassphrase_file = \"{name}.passphrase\"\n",
+            person(name)
+        );
+        let path = self.path(&format!("{name}.toml"));
+        std::fs::write(&path, config).unwrap();
+        path
     }
 
     /// Starts a server with the default limits.

@@ -1,13 +1,13 @@
 //! A running server, and a client that sends requests with a person's token.
 
-use std::{path::Path, sync::Arc};
+use std::{net::SocketAddr, path::Path, sync::Arc};
 
 use ed25519_dalek::Signer as _;
 use reqwest::Method;
 use serde_json::{Value, json};
 use strongroom_api::{config::Config, sign_in::Clock};
 use strongroom_domain::{AccountId, Address, Bytes, PersonId, WalletId};
-use strongroom_server::{ServeError, Server};
+use strongroom_server::{Monitor, ServeError, Server};
 use strongroom_verified_log::{Client, Identity};
 use tokio::sync::oneshot;
 
@@ -16,6 +16,7 @@ use super::{House, founding::approval_key, seeded, template};
 /// A server in the test's process.
 pub(crate) struct Running {
     pub(crate) url: String,
+    monitor: SocketAddr,
     stop: oneshot::Sender<()>,
     end: oneshot::Receiver<Result<(), ServeError>>,
     client: reqwest::Client,
@@ -68,9 +69,10 @@ impl Running {
 
     /// Uses another clock for sessions, codes and signed requests.
     pub(crate) async fn start_at(config: &Path, clock: Clock) -> Self {
-        let config = Config::read(config).unwrap();
+        let mut config = Config::read(config).unwrap();
+        config.monitor = Some(SocketAddr::from(([127, 0, 0, 1], 0)));
         let (stop, told) = oneshot::channel();
-        let (listens, address) = oneshot::channel();
+        let (listens, addresses) = oneshot::channel();
         let (ended, end) = oneshot::channel();
         // A runtime of its own, so that everything of the server ends with it.
         std::thread::spawn(move || {
@@ -78,8 +80,10 @@ impl Running {
             let runtime = runtime.worker_threads(2).enable_all().build().unwrap();
             let result = runtime.block_on(async {
                 let sealer = Arc::clone(&template().sealer);
+                let monitor = Monitor::listen(&config).await.unwrap();
                 let server = Server::open_with_clock(config, sealer, clock).await.unwrap();
-                listens.send(server.address()).unwrap();
+                monitor.show(&server);
+                listens.send([server.address(), monitor.address().unwrap()]).unwrap();
                 let told = async {
                     let _ = told.await;
                 };
@@ -88,9 +92,15 @@ impl Running {
             drop(runtime);
             ended.send(result).unwrap();
         });
-        let url = format!("http://{}", address.await.unwrap());
+        let [address, monitor] = addresses.await.unwrap();
+        let url = format!("http://{address}");
         let client = reqwest::Client::builder().no_proxy().build().unwrap();
-        Self { url, stop, end, client }
+        Self { url, monitor, stop, end, client }
+    }
+
+    pub(crate) async fn metrics(&self) -> String {
+        let request = self.client.get(format!("http://{}/metrics", self.monitor));
+        request.send().await.unwrap().error_for_status().unwrap().text().await.unwrap()
     }
 
     pub(crate) async fn stop(self) {

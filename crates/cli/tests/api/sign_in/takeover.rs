@@ -34,9 +34,11 @@ async fn after_a_takeover_nothing_that_ended_works_again() {
     bob.enter(reply);
     assert_eq!(bob.own("DELETE", "/session", &Value::Null).await.status, 204);
     let token = server.get(&house.token("ian"), "/me").await.text("token");
+    house.configured("");
     let elsewhere = house.say_token("revoke", &[&token]).unwrap_err();
-    assert!(elsewhere.to_string().contains("add --log"), "{elsewhere}");
-    house.say_token("revoke", &["--log", &log, &token]).unwrap();
+    assert!(elsewhere.to_string().contains("[log_store]"), "{elsewhere}");
+    house.configured(&store);
+    house.say_token("revoke", &[&token]).unwrap();
     server.get(&house.token("ian"), "/me").await.is_problem(401, "unauthenticated");
     let cookies = [ada.cookie, bob.cookie];
     server.stop().await;

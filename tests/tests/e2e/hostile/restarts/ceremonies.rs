@@ -3,8 +3,8 @@
 //! different keys. A *strike* says which holder is killed, in which round, and at which moment.
 
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{Reply, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network};
+use strongroom_domain::{Refusal, protocol::Work};
 
 use super::super::forge::clock;
 use super::super::rounds::{HOLDERS, ProtocolMessages};
@@ -23,7 +23,7 @@ impl World {
         rounds: u16,
         drawn: &mut Drawn,
         strike: Option<Strike>,
-    ) -> Result<KeyId, (KeyId, Reply)> {
+    ) -> Result<KeyId, (KeyId, Refusal)> {
         let key = self.request_key(protocol, &HOLDERS, true);
         let work = Work::Ceremony { key };
         let none = Bytes::default();
@@ -31,7 +31,7 @@ impl World {
         for round in 1..=rounds {
             let session_round = SessionRound { work, session: &none, round, before: &before };
             let ended = self.struck_round(&HOLDERS, &session_round, strike);
-            let (messages, others) = ended.map_err(|reply| (key, reply))?;
+            let (messages, others) = ended.map_err(|refusal| (key, refusal))?;
             for broadcasts in &messages.broadcasts {
                 drawn.once(&broadcasts.message);
             }
@@ -54,9 +54,9 @@ fn every_key_is_made_once(protocol: Protocol, rounds: u16) {
     let strikes = strikes(rounds, 3);
     for strike in strikes.iter().copied() {
         let ended = world.struck_ceremony(protocol, rounds, &mut drawn, Some(strike));
-        let ended = ended.map_err(|(key, reply)| {
+        let ended = ended.map_err(|(key, refusal)| {
             world.give_up(key);
-            reply
+            refusal
         });
         let lost = tally.count(strike, ended).is_none();
         // What the holder stored for the first ceremony must not prevent the second. For ECDSA,

@@ -3,8 +3,11 @@
 //! which round, and at which moment.
 
 use strongroom_domain::key::{Joining, KeyChange, Protocol, RoundPublished};
-use strongroom_domain::protocol::{Reply, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, ProposalId, SignerId};
+use strongroom_domain::{
+    Refusal,
+    protocol::{Reply, Work},
+};
 use uuid::Uuid;
 
 use super::super::forge::clock;
@@ -44,7 +47,7 @@ impl World {
         epoch: u32,
         rounds: u16,
         strike: Option<Strike>,
-    ) -> Result<(), Reply> {
+    ) -> Result<(), Refusal> {
         let work = Work::Change { key, epoch };
         let none = Bytes::default();
         let mut before = ProtocolMessages::default();

@@ -140,7 +140,7 @@ impl Reader<'_> {
         let entries = &self.forge.entries[..line];
         let mut wire = self.link();
         let before = usize::try_from(self.cosigned).unwrap();
-        let push = Order::Extend { entries: entries[before..].to_vec() };
+        let push = Order::Extend { entries: entries[before..].to_vec(), signed_head: None };
         let reply = wire.ask(&push);
         assert!(matches!(reply, Reply::Status { .. }), "line {line}: {reply:?}");
         let order = notary.cosign(entries, 0, self.cosigned);
@@ -173,8 +173,11 @@ impl Reader<'_> {
             private_messages: Vec::new(),
         });
         // The last entry again, and the first entry in place of the next.
-        orders.push(Order::Extend { entries: self.read()[self.read().len() - 1..].to_vec() });
-        orders.push(Order::Extend { entries: self.read()[..1].to_vec() });
+        orders.push(Order::Extend {
+            entries: self.read()[self.read().len() - 1..].to_vec(),
+            signed_head: None,
+        });
+        orders.push(Order::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
         let answer = |order| match link.ask(&order) {
             Reply::Refused(refusal) => format!("refused: {}", refusal.rule),
             Reply::Spoke { .. } => "began".to_owned(),

@@ -11,7 +11,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use strongroom_domain::Bytes;
-use strongroom_domain::protocol::{Order, Reply, SignerBroadcast, Work};
+use strongroom_domain::{
+    Refusal,
+    protocol::{Order, Reply, SignerBroadcast, Work},
+};
 use strongroom_tests::repetitions::wants_all;
 
 use super::rounds::ProtocolMessages;
@@ -137,7 +140,7 @@ impl World {
         who: &[usize],
         step: &SessionRound<'_>,
         strike: Option<Strike>,
-    ) -> Result<(ProtocolMessages, Vec<(usize, Reply)>), Reply> {
+    ) -> Result<(ProtocolMessages, Vec<(usize, Reply)>), Refusal> {
         let SessionRound { work, session, round, before } = *step;
         // Only a process can be killed while it works. Moving a signer later would end its session.
         if let Some(Strike { victim, moment: Moment::During(_), .. }) = strike
@@ -158,7 +161,7 @@ impl World {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);
                 }
-                reply @ Reply::Refused(_) => return Err(reply),
+                Reply::Refused(refusal) => return Err(refusal),
                 other => others.push((signer, other)),
             }
         }
@@ -188,15 +191,14 @@ struct Tally {
 impl Tally {
     /// Counts the result after a restart. A refusal must be by a rule.
     #[track_caller]
-    fn count<T>(&mut self, strike: Strike, ended: Result<T, Reply>) -> Option<T> {
+    fn count<T>(&mut self, strike: Strike, ended: Result<T, Refusal>) -> Option<T> {
         match ended {
             Ok(done) => {
                 self.went_on += 1;
                 Some(done)
             }
-            Err(reply) => {
-                assert!(matches!(reply, Reply::Refused(_)), "{strike:?}: {reply:?}");
-                assert!(!strike.loses_nothing(), "{strike:?}: {reply:?}");
+            Err(refusal) => {
+                assert!(!strike.loses_nothing(), "{strike:?}: {refusal:?}");
                 self.began_again += 1;
                 None
             }

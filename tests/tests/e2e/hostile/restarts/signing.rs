@@ -4,8 +4,11 @@
 
 use strongroom_chains::threshold::{SigningPayload, signing_rounds};
 use strongroom_domain::key::Protocol;
-use strongroom_domain::protocol::{Order, Reply, Work};
 use strongroom_domain::{KeyId, Network};
+use strongroom_domain::{
+    Refusal,
+    protocol::{Order, Reply, Work},
+};
 
 use super::super::forge::clock;
 use super::super::proofs::{proves, unproven};
@@ -21,7 +24,7 @@ impl World {
         work: Work,
         drawn: &mut Drawn,
         strike: Option<Strike>,
-    ) -> Result<Vec<ProtocolMessages>, Reply> {
+    ) -> Result<Vec<ProtocolMessages>, Refusal> {
         let protocol = self.forge.state.keys[&key].existing().unwrap().plan.protocol;
         let session = session();
         let mut before = self.named(&SIGNERS);

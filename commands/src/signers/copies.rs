@@ -1,0 +1,158 @@
+//! Asks signers for their copies of the log, so that a server notices lost entries and gets them back. The server signs
+//! the last entry of each message to a signer. Only that signature is believed, never the signer itself.
+
+use super::{ClientIdentity, Limits, SignerEndpoint, TlsError, link::Link, peer::Peer};
+use crate::Bus;
+use futures::{StreamExt as _, stream::FuturesUnordered};
+use std::{io::Write, sync::Arc, time::Duration};
+use strongroom_domain::{
+    Bytes, Head, SignerId,
+    protocol::{Order, Reply, SignedHead},
+    statement,
+};
+use strongroom_ledger::{Chain, export::Writer};
+use tokio::{
+    sync::watch,
+    time::{Instant, sleep, timeout_at},
+};
+
+/// The other signers get this much time after the first has answered.
+const OTHERS_TIMEOUT: Duration = Duration::from_secs(5);
+/// The pause before a signer that didn't answer is asked again.
+const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Signs with the log's Ed25519 key.
+pub trait HeadSigner: Send + Sync {
+    /// Signs a text of [`statement::head`] with the private key of `log_key`.
+    fn sign_head(&self, log_key: &Bytes, text: &str) -> Result<Bytes, String>;
+}
+
+/// Signs a durable entry under the log's present name.
+pub(super) fn sign_head(
+    bus: &Bus,
+    head_signer: &dyn HeadSigner,
+    head: Head,
+) -> Result<SignedHead, String> {
+    let (log, name_number, log_key) = bus.read(|state| {
+        let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
+        Ok::<_, String>((charter.log, charter.resumptions, charter.log_key.clone()))
+    })?;
+    let signature = head_signer.sign_head(&log_key, &statement::head(log, name_number, head))?;
+    Ok(SignedHead { name_number, head, signature })
+}
+
+/// The signature that a signer shows for its last entries. It is not verified yet.
+#[derive(Clone, Debug)]
+pub struct SignerClaim {
+    pub signer: SignerId,
+    pub signed: SignedHead,
+}
+
+/// The configured signers that the charter enrols. Nothing here appends to the log or changes a signer.
+pub struct SignerCopies {
+    bus: Bus,
+    peers: Vec<Peer>,
+}
+
+impl SignerCopies {
+    pub fn new(
+        bus: &Bus,
+        identity: &ClientIdentity,
+        endpoints: Vec<SignerEndpoint>,
+    ) -> Result<Self, TlsError> {
+        let changed = Arc::new(watch::Sender::new(0));
+        let mut peers = Vec::new();
+        for endpoint in endpoints {
+            let peer = Peer::new(identity, endpoint, Arc::clone(&changed), Limits::default())?;
+            if bus.read(|state| peer.enrolled(state).is_ok()) {
+                peers.push(peer);
+            }
+        }
+        Ok(Self { bus: bus.clone(), peers })
+    }
+
+    /// Asks all signers. Waits for one answer however long it takes, and five seconds longer for the others. Returns at
+    /// once if there are no signers. The claim that reaches furthest comes first.
+    pub async fn claims(&self) -> Vec<SignerClaim> {
+        let mut answers: FuturesUnordered<_> =
+            self.peers.iter().map(|peer| self.ask_until_answered(peer)).collect();
+        let mut claims: Vec<SignerClaim> = answers.next().await.flatten().into_iter().collect();
+        let deadline = Instant::now() + OTHERS_TIMEOUT;
+        while let Ok(Some(claim)) = timeout_at(deadline, answers.next()).await {
+            claims.extend(claim);
+        }
+        claims.sort_by_key(|claim| (claim.signed.name_number, claim.signed.head.position));
+        claims.reverse();
+        claims
+    }
+
+    /// Returns `None` if the signer has no signature of the server.
+    async fn ask_until_answered(&self, peer: &Peer) -> Option<SignerClaim> {
+        let signer = peer.signer;
+        let mut last_reason = String::new();
+        loop {
+            let reason = match self.status(peer).await {
+                Ok(Reply::Status { signed_head, .. }) => {
+                    return signed_head.map(|head| SignerClaim { signer, signed: head });
+                }
+                Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
+                Err(reason) => reason,
+            };
+            if reason != last_reason {
+                tracing::warn!(%signer, reason, "signer not reached: waiting to hear whether the log is complete");
+                last_reason = reason;
+            }
+            sleep(RETRY_INTERVAL).await;
+        }
+    }
+
+    async fn status(&self, peer: &Peer) -> Result<Reply, String> {
+        let link = self.connect(peer).await?;
+        link.ask(&Order::Status).await.map_err(|error| error.to_string())
+    }
+
+    async fn connect(&self, peer: &Peer) -> Result<Link, String> {
+        let certificate = self.bus.read(|state| peer.enrolled(state))?;
+        Box::pin(peer.connect(certificate)).await
+    }
+
+    /// Writes the signer's entries after `last` up to the claimed one. Fails unless their hashes lead from the one to the
+    /// other. After an error, nothing that was written may be used.
+    pub async fn download(
+        &self,
+        claim: &SignerClaim,
+        last: Head,
+        out: &mut Writer<impl Write>,
+    ) -> Result<(), String> {
+        let peer = self.peers.iter().find(|peer| peer.signer == claim.signer);
+        let link = self.connect(peer.ok_or("it is not configured")?).await?;
+        let claimed = claim.signed.head;
+        let mut chain = Chain::resume(last);
+        while chain.head().position < claimed.position {
+            let after = chain.head().position.get();
+            let entries = match link.ask(&Order::Read { after }).await {
+                Ok(Reply::Entries { entries }) if !entries.is_empty() => entries,
+                Ok(_) => return Err(format!("it doesn't send the entries after {after}")),
+                Err(error) => return Err(error.to_string()),
+            };
+            for log_entry in &entries {
+                if chain.head().position == claimed.position {
+                    break;
+                }
+                let entry = log_entry.entry.as_bytes();
+                let payload = log_entry.payload.as_bytes();
+                chain
+                    .extend(entry, payload)
+                    .map_err(|error| format!("its entries don't continue this log: {error}"))?;
+                out.write(entry, payload).map_err(|error| error.to_string())?;
+            }
+        }
+        if chain.head() == claimed {
+            return Ok(());
+        }
+        Err(format!(
+            "its entries don't lead to entry {}, which the server signed",
+            claimed.position
+        ))
+    }
+}

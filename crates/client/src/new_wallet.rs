@@ -1,0 +1,187 @@
+//! `strongroom wallet new` and `wallet pay`: the shortest way to a deposit address and to a withdrawal. They send the
+//! same requests as any other caller, so people still approve the key and each payment.
+
+use std::{fs, path::Path, time::Duration};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::Args;
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    AccountId, Address, Asset, KeyId, Network, ProposalId, SignatureKind, SignerId, WalletId,
+    key::Protocol, policy::parse_amount,
+};
+use strongroom_secrets::{Existing, write_durably};
+
+use crate::{Say, ServerClient, UserConfigFile, cant_write, read_json};
+
+/// The number of signers that hold a key, unless the caller names them. With a fourth as witness, any one can be away.
+const DEFAULT_HOLDERS: usize = 3;
+
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+
+#[derive(Args)]
+pub struct WalletNew {
+    /// The wallet's network, which the policy must have.
+    network: Network,
+    /// How many of the signers must sign together.
+    #[arg(long, default_value_t = 2)]
+    threshold: u16,
+    /// The id of a signer that holds a share. Can be repeated. Default: the first three by their names.
+    #[arg(long = "signer")]
+    signers: Vec<SignerId>,
+    #[command(flatten)]
+    config: UserConfigFile,
+}
+
+/// The key that `wallet new` has proposed. A file beside the configuration has it until the wallet has an address, so
+/// that the next run continues with it.
+#[derive(Serialize, Deserialize)]
+struct ProposedKey {
+    key: KeyId,
+    proposal: ProposalId,
+}
+
+impl WalletNew {
+    pub(crate) async fn create(&self, say: &mut Say<'_>) -> Result<()> {
+        let server = self.config.connect()?;
+        let network = self.network;
+        let file = self.config.path()?.with_extension(format!("new-{network}-wallet.json"));
+        // An interruption before the file is written leaves a proposal that nobody is told to approve.
+        if !file.exists() {
+            let proposed = self.propose_key(&server).await?;
+            write_durably(&file, &serde_json::to_vec(&proposed)?, Existing::Keep)?;
+        }
+        let proposed: ProposedKey = read_json(&file)?;
+        say.text(&ask_to_approve(proposed.proposal))?;
+        let key = proposed.wait_until_active(&server, &file).await?;
+        // After an interruption, the key has its wallet already. At worst an empty account is left over.
+        let wallet: WalletId = if let Ok(wallet) = field(&key, "/wallet") {
+            wallet
+        } else {
+            let request = json!({ "network": network, "key": proposed.key });
+            field(&server.post("/wallets", &request).await?, "/wallet")?
+        };
+        let request = json!({ "asset": network.native_asset() });
+        let account: AccountId = field(&server.post("/accounts", &request).await?, "/account")?;
+        let request = json!({ "account": account });
+        let given = server.post(&format!("/wallets/{wallet}/addresses"), &request).await?;
+        let address: Address = field(&given, "/address")?;
+        say.json(&json!({ "wallet": wallet, "account": account, "address": address }))?;
+        forget(&file)
+    }
+
+    async fn propose_key(&self, server: &ServerClient) -> Result<ProposedKey> {
+        let network = self.network;
+        ensure!(!network.has_own_node(), "a wallet on {network} needs the steps in its guide");
+        // Otherwise people would approve a key for which no wallet can be created.
+        let policy = server.get("/policy").await?;
+        if policy.pointer(&format!("/policy/confirmations/{network}")).is_none() {
+            bail!("the policy has no confirmations for {network}: propose one that has");
+        }
+        let protocol = match network.signs() {
+            SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
+            SignatureKind::Ecdsa => Protocol::Dkls23Secp256k1,
+            SignatureKind::Ed25519 => Protocol::FrostEd25519,
+        };
+        let holders = if self.signers.is_empty() {
+            default_holders(server).await?
+        } else {
+            self.signers.clone()
+        };
+        let request =
+            json!({ "protocol": protocol, "threshold": self.threshold, "participants": holders });
+        field(&server.post("/keys", &request).await?, "")
+    }
+}
+
+async fn default_holders(server: &ServerClient) -> Result<Vec<SignerId>> {
+    let mut signers: Vec<Value> = field(&server.get("/signers").await?, "/items")?;
+    signers.retain(|signer| {
+        let is_set = |name: &str| signer.get(name).and_then(Value::as_bool).unwrap_or_default();
+        let is_quarantined = signer.get("quarantined_by").is_some_and(Value::is_string);
+        !is_set("offline") && !is_set("retired") && !is_quarantined
+    });
+    signers.sort_by_key(|signer| signer.get("label").map(Value::to_string));
+    let holders = signers.get(..DEFAULT_HOLDERS);
+    let holders = holders.context("there are fewer than three signers: name them with --signer")?;
+    holders.iter().map(|signer| field(signer, "/signer")).collect()
+}
+
+impl ProposedKey {
+    /// Returns the key as the server describes it. If it will never be active, the next run proposes another.
+    async fn wait_until_active(&self, server: &ServerClient, file: &Path) -> Result<Value> {
+        loop {
+            let key = server.get(&format!("/keys/{}", self.key)).await?;
+            let proposal = server.get(&format!("/approvals/{}", self.proposal)).await?;
+            let key_state: String = field(&key, "/state")?;
+            let proposal_state: String = field(&proposal, "/proposal/state")?;
+            match (key_state.as_str(), proposal_state.as_str()) {
+                ("active", _) => return Ok(key),
+                (
+                    "awaiting-approval" | "being-made" | "unproven",
+                    "open" | "approved" | "fulfilled",
+                ) => {
+                    tokio::time::sleep(POLL_INTERVAL).await;
+                }
+                _ => {
+                    forget(file)?;
+                    bail!(
+                        "the key is {key_state:?}, and its proposal {proposal_state:?}: the same \
+                         command proposes a new one"
+                    );
+                }
+            }
+        }
+    }
+}
+
+fn forget(file: &Path) -> Result<()> {
+    fs::remove_file(file).map_err(|error| cant_write(file, error))
+}
+
+#[derive(Args)]
+pub struct WalletPay {
+    /// The amount in whole coins, such as 0.001. The network's fee is added.
+    amount: String,
+    /// The address that is paid, which the policy must allow.
+    destination: String,
+    /// The id of the wallet that pays.
+    #[arg(long)]
+    wallet: WalletId,
+    /// The id of the account that pays.
+    #[arg(long)]
+    account: AccountId,
+    #[command(flatten)]
+    config: UserConfigFile,
+}
+
+impl WalletPay {
+    pub(crate) async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
+        let server = self.config.connect()?;
+        let account = server.get(&format!("/accounts/{}", self.account)).await?;
+        let asset: Asset = field(&account, "/account/asset")?;
+        ensure!(asset.is_native(), "{asset} is a token: use the page /withdrawals/new, or the API");
+        let amount = parse_amount(&self.amount, asset.network().decimals())?;
+        let request = json!({
+            "wallet": self.wallet, "account": self.account, "asset": asset, "amount": amount,
+            "destination": self.destination,
+        });
+        let answer = server.post("/transactions", &request).await?;
+        // If compliance must clear the payment first, there is no proposal yet.
+        if let Ok(proposal) = field(&answer, "/proposal") {
+            say.text(&ask_to_approve(proposal))?;
+        }
+        say.json(&answer)
+    }
+}
+
+fn ask_to_approve(proposal: ProposalId) -> String {
+    format!("Other approvers must run: strongroom approve {proposal}\n")
+}
+
+/// Reads a part of the server's answer, which a JSON pointer names.
+fn field<T: DeserializeOwned>(answer: &Value, pointer: &str) -> Result<T> {
+    let value = answer.pointer(pointer).and_then(|value| T::deserialize(value).ok());
+    value.ok_or_else(|| anyhow!("the server's answer has no valid `{pointer}`"))
+}

@@ -1,0 +1,78 @@
+//! Finds mistakes in the configuration before the server waits for the log. Otherwise a standby would find them only when
+//! it must take over, perhaps months later.
+
+use std::{collections::BTreeSet, fs::File};
+
+use strongroom_api::{
+    access::Program,
+    config::{Config, NodeConfigError},
+    sign_in::{SignIn, SignInError},
+    webhooks::Endpoint,
+};
+use strongroom_projections::evidence::read_controls;
+use strongroom_secrets::read_secret;
+use strongroom_store::{LogLocation, PostgresLog};
+
+use crate::{
+    ServeError, checkpoints,
+    data_directory::{DataDirectory, TlsIdentity},
+    jobs, prices,
+};
+
+/// Checks everything that a server checks before it waits for the log. It neither listens nor connects, so a server can
+/// run meanwhile.
+pub fn check_configuration(config: &Config) -> Result<(), ServeError> {
+    let directory = DataDirectory::open(&config.data)?;
+    directory.check_room()?;
+    let sealer = directory.sealer(&read_secret(&config.passphrase_file)?)?;
+    let (tls, _) = directory.keys_with_sealer(&sealer)?;
+    Endpoint::all(&config.webhooks)?;
+    check_parts(config, &tls)
+}
+
+/// Checks the settings of the parts that start only once the server has the log.
+pub(super) fn check_parts(config: &Config, tls: &TlsIdentity) -> Result<(), ServeError> {
+    if let Some(LogLocation::Postgres(url)) = &config.log_store.location {
+        PostgresLog::check_location(url, &config.log_options())?;
+    }
+    check_addresses(config)?;
+    jobs::nodes(&config.nodes, tls)?;
+    for node in &config.nodes {
+        // A cookie file isn't checked, because it exists only while its node runs.
+        if let Some(file) = &node.password_file
+            && let Err(error) = File::open(file)
+        {
+            let reason = format!("can't read the password file {}: {error}", file.display());
+            return Err(NodeConfigError { network: node.network, reason }.into());
+        }
+    }
+    for witness in &config.witnesses {
+        checkpoints::outside_witness(witness)?;
+    }
+    if let Some(prices) = &config.prices {
+        prices::source(prices)?;
+    }
+    if let Some(controls) = &config.controls {
+        let (_, errors) = read_controls(&controls.folder);
+        if let Some(error) = errors.first() {
+            return Err(ServeError::Controls(error.to_string()));
+        }
+    }
+    Ok(())
+}
+
+fn check_addresses(config: &Config) -> Result<(), ServeError> {
+    let site = SignIn::main_site(Program::Custody, &config.sign_in, config.listen)?;
+    let mut addresses = vec![config.listen];
+    addresses.extend(config.monitor);
+    for section in config.pages.security.iter().chain(&config.pages.compliance) {
+        site.at_other_address(section.origin.as_deref(), section.listen)
+            .map_err(SignInError::from)?;
+        addresses.push(section.listen);
+    }
+    let mut taken = BTreeSet::new();
+    // For port 0 the system chooses a free one.
+    let twice =
+        addresses.into_iter().find(|address| address.port() != 0 && !taken.insert(*address));
+    twice.map_or(Ok(()), |address| Err(ServeError::AddressTwice(address)))
+}

@@ -1,0 +1,87 @@
+//! The address `monitor`, for Prometheus and health checks. It also answers while the server waits for the log. `listen`
+//! is closed then, so that no load balancer chooses this server (decision 0010).
+//!
+//! Only this address has `/metrics`, because they would tell an attacker the signers' labels, versions and disk space.
+
+use std::net::SocketAddr;
+
+use axum::{
+    Router, extract::State, http::header::CONTENT_TYPE, response::IntoResponse, routing::get,
+};
+use strongroom_api::{
+    application::Application,
+    config::Config,
+    connections::Serving,
+    failure::Failure,
+    rest::{Problem, system},
+};
+use tokio::{net::TcpListener, sync::watch};
+
+use crate::{ServeError, Server};
+
+const WAITING_METRICS: &str = "# TYPE strongroom_active gauge\nstrongroom_active 0\n";
+
+/// The listener at `monitor`. Dropping it closes the address.
+pub struct Monitor {
+    address: Option<SocketAddr>,
+    routes: watch::Sender<Router>,
+    _stop: watch::Sender<bool>,
+}
+
+impl Monitor {
+    /// Listens if `monitor` is configured, and says that the server waits.
+    pub async fn listen(config: &Config) -> Result<Self, ServeError> {
+        let (next_routes, router) = watch::channel(waiting_routes());
+        let (stop, stopping) = watch::channel(false);
+        let mut bound_address = None;
+        if let Some(address) = config.monitor {
+            let failed = |source| ServeError::Listen { address, source };
+            let listener = TcpListener::bind(address).await.map_err(failed)?;
+            bound_address = Some(listener.local_addr().map_err(failed)?);
+            let limits = config.limits.clone();
+            let serving = Serving { listener, router, proxies: Vec::new(), limits, tls: None };
+            tokio::spawn(serving.run(stopping));
+        }
+        Ok(Self { address: bound_address, routes: next_routes, _stop: stop })
+    }
+
+    /// `None` if `monitor` isn't configured.
+    pub const fn address(&self) -> Option<SocketAddr> {
+        self.address
+    }
+
+    /// From now on, shows the health and the metrics of this server.
+    pub fn show(&self, server: &Server) {
+        let metrics = |State(application): State<Application>| async move {
+            metrics_response(application.metrics_text())
+        };
+        let routes = Router::new()
+            .route("/healthz", get(system::healthz))
+            .route("/readyz", get(system::readyz))
+            .route("/metrics", get(metrics))
+            .with_state(server.application.clone());
+        drop(self.routes.send_replace(routes));
+    }
+}
+
+impl Drop for Monitor {
+    /// Drops the application at once, because it keeps the log open.
+    fn drop(&mut self) {
+        drop(self.routes.send_replace(Router::new()));
+    }
+}
+
+fn metrics_response(text: String) -> impl IntoResponse {
+    ([(CONTENT_TYPE, "text/plain; version=0.0.4")], text)
+}
+
+fn waiting_routes() -> Router {
+    let readyz = || async {
+        Problem(Failure::Unavailable("the server waits for the log, or still reads it".to_owned()))
+    };
+    let metrics = || async { metrics_response(WAITING_METRICS.to_owned()) };
+    Router::new()
+        .route("/healthz", get(system::healthz))
+        .route("/readyz", get(readyz))
+        .route("/metrics", get(metrics))
+}

@@ -1,0 +1,241 @@
+//! Notices that the log lacks entries, and gets them back from a signer (decision 0013). Both rely only on the server's
+//! own signature, which each signer keeps for the last entry that it got.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, BufWriter},
+    path::Path,
+    sync::Arc,
+    time::Duration,
+};
+
+use strongroom_api::{clock, config::Config};
+use strongroom_commands::{
+    Bus,
+    checkpoints::Board,
+    signers::{SignerClaim, SignerCopies},
+};
+use strongroom_domain::{Bytes, Recorded, SignerId, audit::Audited, charter::CharterInForce};
+use strongroom_ledger::{
+    Chain,
+    export::{Reader, Writer},
+};
+use strongroom_store::{
+    AppendLog, PAGE_LIMIT, Position, ReadError, Record,
+    copy::{CopyError, append_export},
+};
+
+use crate::{
+    ServeError,
+    data_directory::{DataDirectory, TlsIdentity},
+    jobs,
+};
+
+/// A command gives up after this time if no signer answers. A server goes on waiting.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Why a log is not complete, or can't be completed.
+#[derive(Debug, thiserror::Error)]
+pub enum LostEntriesError {
+    #[error(
+        "this log lacks {missing} entries that the server has sent to signer {signer}: it is a \
+         restored older copy, and is not served. Nothing was changed. Get the entries back with \
+         `strongroom ledger recover`"
+    )]
+    Missing { signer: SignerId, missing: u64 },
+    #[error(
+        "this log has another entry {position} than the server has sent to signer {signer}: it has \
+         another history, and is not served. Nothing was changed. See docs/operate/recovery.md"
+    )]
+    OtherHistory { signer: SignerId, position: Position },
+    #[error(
+        "the log has no charter, so the server doesn't know its signers: restore a backup first, \
+         or add `--from` with a signer's log.jsonl"
+    )]
+    NoCharter,
+    #[error(
+        "no signer answers, so nobody knows whether the log is complete: start them, and run \
+         `strongroom ledger recover`"
+    )]
+    NoAnswer,
+    #[error("signer {signer} has entries that this log lacks, but they can't be used: {reason}")]
+    Undelivered { signer: SignerId, reason: String },
+    #[error("can't keep a signer's entries in the data directory: {0}")]
+    Download(#[from] io::Error),
+    #[error("can't read the log: {0}")]
+    Read(#[from] ReadError),
+    #[error(transparent)]
+    Copy(#[from] CopyError),
+}
+
+fn signer_copies(
+    config: &Config,
+    bus: &Bus,
+    tls: &TlsIdentity,
+) -> Result<SignerCopies, ServeError> {
+    let (identity, endpoints) = jobs::signer_endpoints(config, tls)?;
+    Ok(SignerCopies::new(bus, &identity, endpoints)?)
+}
+
+/// Whether the log key that the charter names has signed the claim.
+fn is_proven(bus: &Bus, claim: &SignerClaim) -> bool {
+    bus.read(|state| state.charter.in_force().is_ok_and(|charter| claim.signed.counts_for(charter)))
+}
+
+/// Waits for the signers, and fails if one of them proves that the log lacks an entry. A server calls it before it appends
+/// anything, because the missing entries would no longer fit afterwards.
+pub(super) async fn require_complete_log(
+    config: &Config,
+    bus: &Bus,
+    tls: &TlsIdentity,
+    board: &Board,
+) -> Result<(), ServeError> {
+    let charter = bus.read(|state| state.charter.in_force().ok().cloned());
+    let charter = charter.ok_or(ServeError::NoCharter)?;
+    let newest_key = DataDirectory::open(&config.data)?.identity()?.log_key;
+    let newest_key = Bytes(hex::decode(newest_key).unwrap_or_default());
+    for claim in signer_copies(config, bus, tls)?.claims().await {
+        // The missing entries may have put the server's newest key in force, which gave the log a later name.
+        let is_later = claim.signed.name_number > charter.resumptions;
+        let is_ours = claim.signed.counts_for(&charter)
+            || (is_later && claim.signed.is_signed_by(charter.log, &newest_key));
+        if is_ours {
+            // A checkpoint says nothing about the history under a later name.
+            let checkpoint = board.newest().filter(|_| !is_later);
+            let witnessed = checkpoint.map_or(0, |checkpoint| checkpoint.head.size);
+            compare(bus.log().as_ref(), witnessed, &claim).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Fails unless the log has the claimed entry. Most witnesses have cosigned its first `witnessed` entries.
+async fn compare(
+    log: &dyn AppendLog,
+    witnessed: u64,
+    claim: &SignerClaim,
+) -> Result<(), LostEntriesError> {
+    let signer = claim.signer;
+    let position = claim.signed.head.position;
+    let end = log.head().position;
+    if position > end {
+        let missing = position.get().saturating_sub(end.get());
+        return Err(LostEntriesError::Missing { signer, missing });
+    }
+    // A signer whose entry differs from a witnessed one was away while the log went on without its last entries. It raises
+    // an alarm, but must not stop every later start.
+    let is_witnessed = position.get() <= witnessed;
+    let leaf = log.read_from(position, 1).await?.first().map(Record::leaf);
+    if leaf == Some(claim.signed.head.leaf) || is_witnessed {
+        return Ok(());
+    }
+    Err(LostEntriesError::OtherHistory { signer, position })
+}
+
+/// Appends the entries that signers have and the log lacks. Calls `progress` with the last durable position. After a crash
+/// the log has some of them, and the next call appends the others.
+pub async fn recover(
+    config: &Config,
+    log: Arc<dyn AppendLog>,
+    tls: &TlsIdentity,
+    progress: impl FnMut(Position),
+) -> Result<(), ServeError> {
+    let path = DataDirectory::open(&config.data)?.download();
+    let bus = Bus::open(log, clock::now).await?;
+    let copies = signer_copies(config, &bus, tls)?;
+    let recovered = recover_through(&path, &bus, &copies, progress).await;
+    // A file that stays is harmless, because it is emptied before each use.
+    let _ = fs::remove_file(&path);
+    Ok(recovered?)
+}
+
+/// Tries the signers, the one with the most entries first. The entries wait in the file at `path` until all of them are
+/// verified, because a log never gives an entry back.
+async fn recover_through(
+    path: &Path,
+    bus: &Bus,
+    copies: &SignerCopies,
+    progress: impl FnMut(Position),
+) -> Result<(), LostEntriesError> {
+    let name_number = bus.read(|state| Some(state.charter.in_force().ok()?.resumptions));
+    let name_number = name_number.ok_or(LostEntriesError::NoCharter)?;
+    let claims = tokio::time::timeout(ANSWER_TIMEOUT, copies.claims()).await;
+    let log = bus.log();
+    // The claims that are proven, but whose entries didn't come.
+    let mut undelivered: Vec<(SignerClaim, String)> = Vec::new();
+    for claim in claims.map_err(|_late| LostEntriesError::NoAnswer)? {
+        // Under a later name the log may have a key that only the missing entries tell.
+        let may_be_true = is_proven(bus, &claim) || claim.signed.name_number > name_number;
+        if !may_be_true || claim.signed.head.position <= log.head().position {
+            continue;
+        }
+        let charter = match download(path, bus, copies, &claim).await {
+            Ok(charter) => charter,
+            Err(reason) => {
+                tracing::warn!(signer = %claim.signer, reason, "a signer's entries can't be used");
+                if is_proven(bus, &claim) {
+                    undelivered.push((claim, reason));
+                }
+                continue;
+            }
+        };
+        let entries = Reader::new(BufReader::new(File::open(path)?));
+        append_export(entries, log.as_ref(), progress).await?;
+        // These entries may have replaced the key that signed another claim.
+        undelivered.retain(|(other, _)| {
+            other.signed.head != claim.signed.head && other.signed.counts_for(&charter)
+        });
+        break;
+    }
+    undelivered.into_iter().next().map_or(Ok(()), |(claim, reason)| {
+        Err(LostEntriesError::Undelivered { signer: claim.signer, reason })
+    })
+}
+
+/// Writes the missing entries to the file. Fails unless the server has signed the last of them. Returns the charter that
+/// is in force after them.
+async fn download(
+    path: &Path,
+    bus: &Bus,
+    copies: &SignerCopies,
+    claim: &SignerClaim,
+) -> Result<CharterInForce, String> {
+    let file = File::create(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let mut writer = Writer::new(BufWriter::new(file));
+    let log = bus.log();
+    copies.download(claim, log.head(), &mut writer).await?;
+    writer.finish().map_err(|error| error.to_string())?;
+    // The rules accept new log keys only with a quorum's approval, so a signer can't name a key of its own. The same key
+    // may also have been replaced by these entries, and then it proves nothing any more.
+    let audited = audit(log.as_ref(), path).await?;
+    let charter = audited.state().charter.in_force().map_err(|refusal| refusal.reason)?;
+    // Later names are tried first. With an invented one, a thief of replaced keys would come before the honest signers.
+    if claim.signed.name_number == charter.resumptions && claim.signed.counts_for(charter) {
+        return Ok(charter.clone());
+    }
+    Err("the server has not signed the last of them".to_owned())
+}
+
+/// Applies the rules to the log, and then to the entries in the file.
+async fn audit(log: &dyn AppendLog, path: &Path) -> Result<Audited, String> {
+    let mut chain = Chain::start();
+    let mut audited = Audited::default();
+    let mut apply = |entry: &[u8], payload: &[u8]| {
+        let entry = chain.extend(entry, payload).map_err(|error| error.to_string())?;
+        let recorded = Recorded::read(&entry, chain.head().leaf, payload);
+        let recorded = recorded.map_err(|error| error.to_string())?;
+        audited.extend(&recorded).map_err(|violation| violation.to_string())
+    };
+    let mut next = Some(Position::FIRST);
+    while let Some(position) = next {
+        let page = log.read_from(position, PAGE_LIMIT).await.map_err(|error| error.to_string())?;
+        page.iter().try_for_each(|record| apply(&record.bytes, &record.payload))?;
+        next = page.last().and_then(|record| record.entry.position.next());
+    }
+    let file = File::open(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    for pair in Reader::new(BufReader::new(file)) {
+        let pair = pair.map_err(|error| error.to_string())?;
+        apply(&pair.entry, &pair.payload)?;
+    }
+    Ok(audited)
+}

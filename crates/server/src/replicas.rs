@@ -1,0 +1,35 @@
+//! Tells people if a PostgreSQL cluster confirms entries that only its primary has. A failover would lose them.
+
+use strongroom_commands::{
+    Bus,
+    worker::{Job, Next, StepError, Wait, Wakeup},
+};
+use strongroom_domain::charter::Role;
+
+/// The job. It runs only if the log's location has several hosts.
+pub(super) struct Replicas(pub(super) Bus);
+
+impl Job for Replicas {
+    const NAME: &'static str = "replicas";
+    type Item = &'static str;
+    type Memory = ();
+
+    fn items(&self) -> Vec<&'static str> {
+        vec!["database"]
+    }
+
+    /// Nothing wakes the job, because the worker runs it every minute.
+    fn woken_by(&self, _: Wakeup) -> Vec<&'static str> {
+        vec![]
+    }
+
+    async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
+        let log = self.0.log();
+        if !log.commits_alone().await? {
+            return Ok(Next::Done);
+        }
+        let reason = "the database's synchronous_standby_names is empty, so a failover can lose confirmed requests";
+        let action = "name the replicas there; with Patroni, set synchronous_mode and synchronous_mode_strict";
+        Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
+    }
+}

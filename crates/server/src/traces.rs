@@ -1,0 +1,255 @@
+//! The job that posts a trace of each finished transfer to a receiver of OpenTelemetry, as OTLP/JSON
+//! (<https://opentelemetry.io/docs/specs/otlp/#json-protobuf-encoding>).
+//!
+//! The transfer's id is the trace's id. Each entry about the transfer ends a span, which began with the entry before.
+//! So a trace is complete even if the server restarted during the transfer. Only the spans of orders to signers come
+//! from memory. A trace has no amounts, addresses or people.
+
+use std::{
+    collections::BTreeMap,
+    sync::atomic::{AtomicU64, Ordering},
+    time::Duration,
+};
+
+use reqwest::StatusCode;
+use serde_json::{Value, json};
+use strongroom_api::{application::transfer_streams, config::TracesConfig};
+use strongroom_commands::{
+    Bus, recorded,
+    signers::{Signers, TimedOrder},
+    worker::{Job, Next, StepError, Wait, Wakeup},
+};
+use strongroom_domain::{
+    Event, RecordedEvent, Stream, Timestamp, TransferId, labels::Labelled, transfer::TransferEvent,
+};
+use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS, View};
+use strongroom_store::{PAGE_LIMIT, Position};
+use tokio::time::Instant;
+
+use crate::ServeError;
+
+/// The time limit for the receiver's answer, and for the reports to contain a transfer's end.
+const TIMEOUT: Duration = Duration::from_secs(10);
+/// Spans of entries have their positions as ids. The ids of other spans begin here, above every position.
+const ROOT_SPAN: u64 = 1 << 63;
+/// OTLP's `SPAN_KIND_INTERNAL`.
+const INTERNAL: u8 = 1;
+const ITEM: &str = "receiver";
+
+/// The job. It begins at the log's end, so traces that wait for the receiver are lost when the server ends.
+pub(super) struct Traces {
+    bus: Bus,
+    reports: Projections,
+    signers: Signers,
+    http: reqwest::Client,
+    url: reqwest::Url,
+    /// The last entry that the job has dealt with. It is not in the job's memory, which a time-out erases.
+    cursor: AtomicU64,
+}
+
+/// The event with which a transfer has finished.
+#[derive(Clone, Copy)]
+struct TransferEnd {
+    transfer: TransferId,
+    position: u64,
+    kind: &'static str,
+}
+
+/// An entry about a transfer.
+struct TracedEntry {
+    position: u64,
+    time: Timestamp,
+    command: String,
+}
+
+/// A part of a trace.
+struct TraceSpan {
+    id: u64,
+    name: String,
+    began: Timestamp,
+    ended: Timestamp,
+    attribute: Value,
+}
+
+impl Job for Traces {
+    const NAME: &'static str = "traces";
+    type Item = &'static str;
+    type Memory = ();
+
+    fn items(&self) -> Vec<&'static str> {
+        vec![ITEM]
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<&'static str> {
+        if matches!(wakeup, Wakeup::Entry(Stream::Transfer(_))) { self.items() } else { vec![] }
+    }
+
+    fn dependency(&self, _: &&'static str) -> String {
+        ITEM.to_owned()
+    }
+
+    /// Posts the traces of all transfers that finish in the next page of the log.
+    async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
+        let next = self.cursor.load(Ordering::Relaxed).saturating_add(1);
+        let from = Position::new(next).unwrap_or(Position::FIRST);
+        let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
+        let Some(last) = page.last().map(|record| record.entry.position.get()) else {
+            return Ok(Next::Wait(Wait::new("new entries")));
+        };
+        let mut ends = Vec::new();
+        for record in &page {
+            let entry = recorded(record).map_err(|error| StepError::Corrupt(error.to_string()))?;
+            ends.extend(entry.each().filter_map(TransferEnd::in_event));
+        }
+        let mut spans = Vec::new();
+        for end in ends {
+            spans.extend(self.spans(end).await?);
+        }
+        if !spans.is_empty() {
+            self.post(&spans).await?;
+        }
+        self.cursor.store(last, Ordering::Relaxed);
+        Ok(Next::Continue)
+    }
+}
+
+impl Traces {
+    pub(super) fn new(
+        config: &TracesConfig,
+        bus: &Bus,
+        reports: &Projections,
+        signers: &Signers,
+    ) -> Result<Self, ServeError> {
+        let http = reqwest::Client::builder()
+            .no_proxy()
+            .redirect(reqwest::redirect::Policy::none())
+            .timeout(TIMEOUT);
+        Ok(Self {
+            bus: bus.clone(),
+            reports: reports.clone(),
+            signers: signers.clone(),
+            http: http.build().map_err(ServeError::Traces)?,
+            url: config.url.clone(),
+            cursor: AtomicU64::new(bus.log().head().position.get()),
+        })
+    }
+
+    /// Returns a span for the whole transfer, one for each entry, and one for each order to sign.
+    async fn spans(&self, end: TransferEnd) -> Result<Vec<Value>, StepError> {
+        let caught_up = self.reports.wait_for(end.position, Instant::now() + TIMEOUT).await;
+        caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
+        let entries = self.reports.read(move |view| end.entries(view)).await;
+        let entries = entries.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let Some((first, last)) = entries.first().zip(entries.last()) else {
+            return Ok(Vec::new());
+        };
+        let mut spans = vec![TraceSpan {
+            id: ROOT_SPAN,
+            name: "transfer".to_owned(),
+            began: first.time,
+            ended: last.time,
+            attribute: attribute("outcome", end.kind),
+        }];
+        let previous_entries = std::iter::once(first).chain(&entries);
+        spans.extend(previous_entries.zip(&entries).map(|(previous, entry)| TraceSpan {
+            id: entry.position,
+            name: entry.command.clone(),
+            began: previous.time,
+            ended: entry.time,
+            attribute: attribute("entry", &entry.position.to_string()),
+        }));
+        let orders = self.signers.timed_orders(end.transfer);
+        spans.extend(
+            orders.iter().zip(ROOT_SPAN + 1..).map(|(order, id)| self.order_span(order, id)),
+        );
+        Ok(spans.iter().map(|span| span.to_otlp(end.transfer)).collect())
+    }
+
+    fn order_span(&self, order: &TimedOrder, id: u64) -> TraceSpan {
+        let labelled = Labelled::Signer(order.signer);
+        let label = self.bus.read(|state| state.labels.of(labelled).map(ToString::to_string));
+        let signer = label.unwrap_or_else(|| order.signer.to_string());
+        let name =
+            order.round.map_or_else(|| "sign".to_owned(), |round| format!("sign round {round}"));
+        let attribute = attribute("signer", &signer);
+        TraceSpan { id, name, began: order.began, ended: order.ended, attribute }
+    }
+
+    async fn post(&self, spans: &[Value]) -> Result<(), StepError> {
+        let resource = json!({ "attributes": [attribute("service.name", "strongroom")] });
+        let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": spans }] }] });
+        // Errors don't repeat the URL, because it may contain a secret.
+        let unavailable =
+            |error: reqwest::Error| StepError::Unavailable(error.without_url().to_string());
+        let answer =
+            self.http.post(self.url.clone()).json(&body).send().await.map_err(unavailable)?;
+        match answer.status() {
+            status if status.is_success() => Ok(()),
+            // The receiver would refuse the same traces again, and all later ones would wait for ever.
+            status @ (StatusCode::BAD_REQUEST | StatusCode::PAYLOAD_TOO_LARGE) => {
+                tracing::warn!(%status, "the receiver refused traces, so they are dropped");
+                Ok(())
+            }
+            status => Err(StepError::Unavailable(format!("the receiver answered {status}"))),
+        }
+    }
+}
+
+impl TransferEnd {
+    /// `None` if the event doesn't finish a transfer. A transfer is settled much later than it is confirmed, but then
+    /// nobody waits for it.
+    fn in_event(recorded_event: RecordedEvent<'_>) -> Option<Self> {
+        let RecordedEvent { head, stream, event, .. } = recorded_event;
+        let Stream::Transfer(transfer) = stream else { return None };
+        let is_end = matches!(
+            event,
+            Event::Transfer(
+                TransferEvent::Confirmed(_)
+                    | TransferEvent::Refused(_)
+                    | TransferEvent::Rejected(_)
+                    | TransferEvent::Cancelled(_)
+                    | TransferEvent::Expired(_)
+                    | TransferEvent::Stopped(_)
+                    | TransferEvent::Failed(_)
+                    | TransferEvent::Lapsed(_)
+                    | TransferEvent::Abandoned(_)
+            )
+        );
+        is_end.then_some(Self { transfer, position: head.position.get(), kind: event.kind() })
+    }
+
+    /// Reads the entries about the transfer, its proposal and its clearance up to this end, the oldest first.
+    fn entries(self, view: &View<'_>) -> Result<Vec<TracedEntry>, QueryError> {
+        let transfer = view.find(&TRANSFERS, &Filter::equals("transaction", self.transfer))?;
+        let Some(transfer) = transfer else { return Ok(Vec::new()) };
+        // The report has a row for each event, so an entry can have several.
+        let mut entries = BTreeMap::new();
+        for row in view.matching(&ENTRIES, "stream", &transfer_streams(&transfer))? {
+            let position = row.position();
+            let command = row.text("command").to_owned();
+            entries.insert(position, TracedEntry { position, time: row.read("time")?, command });
+        }
+        Ok(entries.into_values().filter(|entry| entry.position <= self.position).collect())
+    }
+}
+
+impl TraceSpan {
+    fn to_otlp(&self, transfer: TransferId) -> Value {
+        let nanoseconds = |time: Timestamp| time.micros().saturating_mul(1_000).to_string();
+        let parent = if self.id == ROOT_SPAN { String::new() } else { format!("{ROOT_SPAN:016x}") };
+        json!({
+            "traceId": transfer.0.simple().to_string(),
+            "spanId": format!("{:016x}", self.id),
+            "parentSpanId": parent,
+            "name": self.name,
+            "kind": INTERNAL,
+            "startTimeUnixNano": nanoseconds(self.began),
+            "endTimeUnixNano": nanoseconds(self.ended),
+            "attributes": [self.attribute],
+        })
+    }
+}
+
+fn attribute(key: &str, text: &str) -> Value {
+    json!({ "key": key, "value": { "stringValue": text } })
+}

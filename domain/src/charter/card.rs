@@ -1,0 +1,90 @@
+//! The two short texts that people compare when they found a log: a card's digits, and the pin.
+
+use super::{Enrolment, Link};
+use crate::{Bytes, Digest};
+use std::{fmt, str::FromStr};
+use uuid::Uuid;
+
+/// The 20 digits of a signer's or an approver's card, in four groups. People compare them by telephone. To make
+/// another key with the same digits takes about 2^66 tries.
+pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
+    let mut fields = vec![id.to_string()];
+    fields.extend(public_keys.iter().map(|key| Bytes(key.to_vec()).to_string()));
+    let fields: Vec<&str> = fields.iter().map(String::as_str).collect();
+    let digest = Digest::tagged("strongroom/card/v1", &fields);
+    let (words, _) = digest.as_bytes().as_chunks::<8>();
+    let groups = words.iter().map(|word| format!("{:05}", u64::from_be_bytes(*word) % 100_000));
+    groups.collect::<Vec<_>>().join(" ")
+}
+
+impl Enrolment {
+    /// The digits of this signer's card. They cover its id, all its keys and its certificate.
+    pub fn card_digits(&self) -> String {
+        let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
+        if let Link::Connected { tls_certificate_sha256, witness_key } = &self.link {
+            public_keys.push(tls_certificate_sha256.as_bytes());
+            public_keys.push(witness_key.as_slice());
+        }
+        card_digits(self.id.0, &public_keys)
+    }
+}
+
+/// The log that a signer follows, and the server that may connect to it. Its text is `GENESIS:SERVER`.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LogPin {
+    /// The leaf of entry 1.
+    pub genesis: Digest,
+    /// The SHA-256 of the server's certificate (DER).
+    pub server: Digest,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("not a pin: expected GENESIS:SERVER, each with 64 lower-case hexadecimal digits")]
+pub struct LogPinError;
+
+impl fmt::Display for LogPin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}:{}", self.genesis, self.server)
+    }
+}
+
+impl FromStr for LogPin {
+    type Err = LogPinError;
+
+    fn from_str(text: &str) -> Result<Self, LogPinError> {
+        let (genesis, server) = text.split_once(':').ok_or(LogPinError)?;
+        let parse = |hash: &str| hash.parse::<Digest>().map_err(|_digits| LogPinError);
+        Ok(Self { genesis: parse(genesis)?, server: parse(server)? })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::SignerId;
+
+    #[test]
+    fn a_cards_digits_cover_the_id_and_all_keys() {
+        let enrolment = Enrolment {
+            id: SignerId(Uuid::from_u128(1)),
+            identity_key: Bytes(vec![2; 32]),
+            sealing_key: Bytes(vec![3; 32]),
+            link: Link::Connected {
+                tls_certificate_sha256: Digest([4; 32]),
+                witness_key: Bytes(vec![5; 32]),
+            },
+            label: None,
+        };
+        // Computed with Python's hashlib.
+        assert_eq!(enrolment.card_digits(), "02709 81735 70072 82498");
+    }
+
+    #[test]
+    fn a_pin_has_exactly_two_hashes() {
+        let pin = LogPin { genesis: Digest([1; 32]), server: Digest([2; 32]) };
+        assert_eq!(pin.to_string().parse::<LogPin>(), Ok(pin));
+        for text in [pin.genesis.to_string(), format!("{}:", pin.genesis), format!("{pin}:{pin}")] {
+            assert_eq!(text.parse::<LogPin>(), Err(LogPinError), "{text}");
+        }
+    }
+}

@@ -1,0 +1,94 @@
+# Alert rules for Prometheus, for one Strongroom. Scrape the `monitor` address of every server, also of one that waits.
+# `page` means that somebody has to act now, `ticket` within a working day. See docs/operate/monitoring.md.
+groups:
+  - name: strongroom
+    rules:
+      - alert: StrongroomDown
+        expr: (sum(strongroom_active) or vector(0)) == 0
+        for: 2m # A restart or a takeover takes less, unless the log has millions of entries.
+        labels: {severity: page}
+        annotations:
+          summary: No server is active. Withdrawals wait, and none is lost.
+          action: Run `journalctl -u strongroom -p warning -n 50`, then look at the database.
+      - alert: StrongroomStopped
+        expr: max(strongroom_interruptions{covers="everything"}) > 0
+        for: 1m
+        labels: {severity: page}
+        annotations:
+          summary: All withdrawals are stopped.
+          action: The page /security says why.
+      - alert: StrongroomPartlyStopped
+        expr: max(strongroom_interruptions{covers="some"}) > 0
+        for: 10m
+        labels: {severity: ticket}
+        annotations:
+          summary: The withdrawals of a wallet, of a client or to a destination are stopped.
+          action: The page /security says why. Silence this alert while a freeze is meant to last.
+      - alert: StrongroomAlarm
+        expr: max by (task) (strongroom_alarms_open) > 0
+        labels: {severity: page}
+        annotations:
+          summary: 'A person has to do something about {{ $labels.task }}.'
+          action: The page /security says what, and who can do it.
+      - alert: StrongroomChainStandsStill
+        # Compares two heights. `delta` would also be 0 just after Prometheus has begun to scrape.
+        expr: >-
+          max by (network) (strongroom_chain_height{network=~"bitcoin|bitcoin-cash|litecoin"})
+            == max by (network) (strongroom_chain_height offset 4h)
+          or max by (network) (strongroom_chain_height{network!~"bitcoin.*|litecoin.*|lightning.*|.*(dev|regtest)"})
+            == max by (network) (strongroom_chain_height offset 30m)
+        labels: {severity: page}
+        annotations:
+          summary: 'The node of {{ $labels.network }} has no new block, so nothing confirms.'
+          action: Look whether the node has lost its peers.
+      - alert: StrongroomFailsRequests
+        expr: sum(rate(strongroom_http_answers_total{status=~"5.."}[5m])) / sum(rate(strongroom_http_answers_total[5m])) > 0.1
+        for: 10m
+        labels: {severity: page}
+        annotations:
+          summary: More than a tenth of all requests fail.
+          action: Run `journalctl -u strongroom -p warning -n 50`.
+      - alert: StrongroomReportsBehind
+        expr: max(strongroom_log_position - strongroom_read_model_position) > 1000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The reports lack {{ $value }} entries of the log, so reading fails or is slow.'
+          action: Look at the server's disk and load. After `read.db` was deleted, wait.
+      - alert: StrongroomSignerAway
+        expr: max by (signer) (strongroom_signer_connected) == 0
+        for: 5m # The server's own alarm follows after 10 minutes.
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The signer {{ $labels.signer }} is away. One more can stop withdrawals.'
+          action: Run `journalctl -u strongroom-signer -p warning -n 50` on its machine.
+      - alert: StrongroomSignerBehind
+        expr: max by (signer) (strongroom_signer_entries_behind) > 1000
+        for: 15m
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The signer {{ $labels.signer }} has {{ $value }} entries left to verify, and signs only afterwards.'
+          action: Look at its disk and load.
+      - alert: StrongroomSignerKey
+        expr: max(strongroom_signer_keys_unusable) > 0
+        for: 5m
+        labels: {severity: ticket}
+        annotations:
+          summary: A signer can't use a key.
+          action: The page /security says which signer. Look at its HSM or Vault.
+      - alert: StrongroomSignerDisk
+        expr: >-
+          min by (signer) (predict_linear(strongroom_signer_disk_free_bytes[6h], 30 * 86400)) < 0
+          or min by (signer) (strongroom_signer_disk_free_bytes) < 1e9
+        for: 1h
+        labels: {severity: ticket}
+        annotations:
+          summary: 'The disk of {{ $labels.signer }} has less than 1 GB left, or will be full within a month.'
+          action: Make room, or enlarge the disk.
+      - alert: StrongroomBackupOld
+        expr: min(strongroom_backup_age_seconds) > 86400
+        for: 2h # The age is infinite until the first backup, which the timer makes within an hour.
+        labels: {severity: ticket}
+        annotations:
+          summary: There is no backup of the last day.
+          action: Run `strongroom backup FOLDER` on the active server, and read what it says.

@@ -1,0 +1,54 @@
+//! The options by which a command finds the signer's files.
+
+use std::path::PathBuf;
+
+use clap::Args;
+use strongroom_secrets::act_as_owner_of;
+use strongroom_signer::config::Config;
+
+use crate::Failure;
+
+pub(crate) const DEFAULT_CONFIG: &str = "/etc/strongroom/signer.toml";
+
+#[derive(Args)]
+pub(crate) struct SignerConfigFile {
+    /// The signer's configuration
+    #[arg(long, value_name = "FILE", default_value = DEFAULT_CONFIG)]
+    pub(crate) config: PathBuf,
+}
+
+impl SignerConfigFile {
+    pub(crate) fn read(&self) -> Result<Config, Failure> {
+        Ok(Config::read(&self.config)?)
+    }
+
+    /// Reads the configuration. If root runs the command, it continues as the owner of the signer's
+    /// folder, because the signer couldn't read files that root creates there.
+    pub(crate) fn read_as_owner(&self) -> Result<Config, Failure> {
+        let config = self.read()?;
+        act_as_owner_of(&config.data)?;
+        Ok(config)
+    }
+}
+
+/// The options of a command that a signer without a network has too.
+#[derive(Args)]
+pub(crate) struct SignerFolder {
+    #[command(flatten)]
+    file: SignerConfigFile,
+    /// The folder of a signer without a network, which has no configuration
+    #[arg(long, value_name = "FOLDER", conflicts_with = "config")]
+    data: Option<PathBuf>,
+}
+
+impl SignerFolder {
+    /// Returns the signer's folder. If root runs the command, it continues as the folder's owner.
+    pub(crate) fn enter_as_owner(&self) -> Result<PathBuf, Failure> {
+        let data = match &self.data {
+            Some(data) => data.clone(),
+            None => self.file.read()?.data,
+        };
+        act_as_owner_of(&data)?;
+        Ok(data)
+    }
+}

@@ -1,0 +1,206 @@
+//! `strongroom-signer setup` and `pin`: the two commands that prepare a signer for its first start.
+
+use std::{
+    fs::{self, File, Permissions},
+    io::{self, Write, stdout},
+    os::unix::fs::{MetadataExt, PermissionsExt, lchown},
+    path::{Path, PathBuf},
+};
+
+use clap::Args;
+use rand::{RngCore, rngs::OsRng};
+use serde_json::json;
+use strongroom_domain::{Digest, charter::LogPin};
+use strongroom_secrets::{Existing, make_private_folder, write_durably};
+use strongroom_signer::{
+    identity::{ENROLMENT_FILE, Identity, check_name},
+    journal::Journal,
+    log_copy::LogCopy,
+    transport::PinnedServers,
+};
+use zeroize::Zeroizing;
+
+use super::files::{DEFAULT_CONFIG, SignerConfigFile, SignerFolder};
+use crate::{Failure, GENESIS_FILE, pinned_genesis};
+
+const DEFAULT_DATA: &str = "/var/lib/strongroom-signer";
+const DEFAULT_PORT: u16 = 3010;
+
+#[derive(Args)]
+pub(crate) struct SetupArguments {
+    /// A name for people, such as zurich-1
+    name: String,
+    /// The address at which the server reaches this signer. Default: this machine's name
+    #[arg(long, value_name = "HOST:PORT")]
+    address: Option<String>,
+    #[command(flatten)]
+    file: SignerConfigFile,
+}
+
+#[derive(Args)]
+pub(crate) struct PinArguments {
+    /// The pin that `strongroom charter found` printed. Get it from the founders, not through the
+    /// server
+    #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
+    pin: Option<LogPin>,
+    /// Accept the server's new certificate, by its SHA-256. Older ones count until the server has
+    /// connected with this one. Works while the signer runs
+    #[arg(long, value_name = "HASH")]
+    server: Option<Digest>,
+    /// Refuse the older certificates at once, also on open connections
+    #[arg(long, requires = "server")]
+    only: bool,
+    #[command(flatten)]
+    folder: SignerFolder,
+}
+
+/// Creates the card's file first, so that no identity is made whose card can't be written.
+pub(crate) fn setup(arguments: &SetupArguments) -> Result<(), Failure> {
+    check_name(&arguments.name)?;
+    let path = format!("{}.card", arguments.name);
+    // A run that fails as the signer's user can't remove its empty card.
+    if fs::symlink_metadata(&path).is_ok_and(|file| file.is_file() && file.len() == 0) {
+        fs::remove_file(&path)?;
+    }
+    let card = File::create_new(&path).map_err(|error| format!("can't create {path}: {error}"))?;
+    let digits = create_signer(arguments, card).inspect_err(|_| {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&path);
+    })?;
+    writeln!(
+        stdout(),
+        "card: {path}\ndigits: {digits}\n\
+         Give the card to the server's operator, and tell the approvers its digits by telephone."
+    )?;
+    Ok(())
+}
+
+/// Creates the signer's files, writes its card, and returns the card's digits.
+fn create_signer(arguments: &SetupArguments, mut card: File) -> Result<String, Failure> {
+    let port = arguments.address.as_deref().map_or(Ok(DEFAULT_PORT), port_of)?;
+    if !arguments.file.config.try_exists()? {
+        write_configuration(&arguments.file.config, port)?;
+    }
+    let config = arguments.file.read_as_owner()?;
+    let address = match &arguments.address {
+        Some(address) => address.clone(),
+        None => format!("{}:{}", host_name()?, config.listen.port()),
+    };
+    config.sealing.check_new()?;
+    let source = config.key_stores()?.source(&config.sealing)?;
+    let enrolment = Identity::create_under(&config.data, &arguments.name, &source)?;
+    create_records(&config.data)?;
+    writeln!(card, "{:#}", json!({ "signer": enrolment, "address": address }))?;
+    card.sync_all()?;
+    Ok(enrolment.card_digits()?)
+}
+
+/// Creates the journal and the copy of the log, without which a signer doesn't start. After a crash
+/// here, empty the folder and begin again.
+pub(crate) fn create_records(data: &Path) -> Result<(), Failure> {
+    Journal::create(&data.join("journal"))?;
+    Ok(LogCopy::create(&data.join("log.jsonl"))?)
+}
+
+fn port_of(address: &str) -> Result<u16, String> {
+    let parts = address.rsplit_once(':').filter(|(host, _)| !host.is_empty());
+    let port = parts.and_then(|(_, port)| port.parse().ok());
+    port.ok_or_else(|| format!("{address} is not an address: write HOST:PORT"))
+}
+
+fn host_name() -> Result<String, String> {
+    let name = fs::read_to_string("/proc/sys/kernel/hostname")
+        .map_err(|error| format!("can't read this machine's name ({error}): add --address"))?;
+    Ok(name.trim_end().to_owned())
+}
+
+/// Writes a random passphrase, and then the configuration that names it. After a crash between the
+/// two, the next run uses that passphrase.
+fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
+    let path = std::path::absolute(path)?;
+    let is_default = path == Path::new(DEFAULT_CONFIG);
+    let data = if is_default { PathBuf::from(DEFAULT_DATA) } else { path.with_file_name("data") };
+    // A new passphrase wouldn't open the files of a signer whose configuration was lost.
+    if data.join(ENROLMENT_FILE).exists() {
+        let reason = format!("{} already has a signer: restore {}", data.display(), path.display());
+        return Err(reason.into());
+    }
+    fs::create_dir_all(path.parent().ok_or("--config must name a file")?)?;
+    make_private_folder(&data)?;
+    let passphrase_file = path.with_file_name("signer.passphrase");
+    if !passphrase_file.exists() {
+        let mut random = Zeroizing::new([0_u8; 32]);
+        OsRng.fill_bytes(random.as_mut_slice());
+        let passphrase = Zeroizing::new(hex::encode(random.as_slice()));
+        write_durably(&passphrase_file, passphrase.as_bytes(), Existing::Keep)?;
+    }
+    give_to_owner_of(&data, &passphrase_file)?;
+    let text = format!(
+        "# The server connects to this address. Let no other machine reach it.\n\
+         listen = \"0.0.0.0:{port}\"\n\
+         data = {}\n\n\
+         # The key that encrypts the signer's files. Whoever has both has its key shares, so keep\n\
+         # them apart in backups. docs/operate/at-rest.md shows how to use an HSM or Vault instead.\n\
+         [sealing]\n\
+         passphrase_file = {}\n",
+        toml::Value::try_from(&data)?,
+        toml::Value::try_from(&passphrase_file)?,
+    );
+    write_durably(&path, text.as_bytes(), Existing::Keep)?;
+    Ok(fs::set_permissions(&path, Permissions::from_mode(0o644))?)
+}
+
+/// Gives a file to the owner of the signer's folder. A package creates that folder for the service's user.
+fn give_to_owner_of(data: &Path, file: &Path) -> io::Result<()> {
+    let folder = fs::metadata(data)?;
+    if fs::symlink_metadata(file)?.uid() == folder.uid() {
+        return Ok(());
+    }
+    lchown(file, Some(folder.uid()), Some(folder.gid()))
+}
+
+pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
+    let data = arguments.folder.enter_as_owner()?;
+    if !data.join(ENROLMENT_FILE).exists() {
+        let data = data.display();
+        return Err(format!("{data} has no signer: run `strongroom-signer setup` first").into());
+    }
+    match (arguments.pin, arguments.server) {
+        (Some(pin), _) => pin_log(&data, pin),
+        (None, Some(certificate)) => pin_server(&data, certificate, arguments.only),
+        (None, None) => Err("add the pin, or --server".into()),
+    }
+}
+
+/// A log is pinned only once. So an old pin can't bring back a certificate that was shut out.
+fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
+    let genesis_file = data.join(GENESIS_FILE);
+    if genesis_file.try_exists()? {
+        let genesis = pinned_genesis(data)?;
+        let reason = format!(
+            "this signer already follows the log {genesis}. For a new certificate of its server, \
+             use `pin --server HASH`"
+        );
+        return Err(reason.into());
+    }
+    PinnedServers::new(data).replace(pin.server)?;
+    // Written last, because systemd starts the signer when this file appears. After a crash before
+    // that, the command can be repeated.
+    write_durably(&genesis_file, format!("{}\n", pin.genesis).as_bytes(), Existing::Keep)?;
+    writeln!(stdout(), "pinned {pin}")?;
+    Ok(())
+}
+
+fn pin_server(data: &Path, certificate: Digest, is_only: bool) -> Result<(), Failure> {
+    pinned_genesis(data)?;
+    let servers = PinnedServers::new(data);
+    if is_only {
+        servers.replace(certificate)?;
+    } else {
+        servers.add(certificate)?;
+    }
+    for hash in servers.read()? {
+        writeln!(stdout(), "accepts the server's certificate {hash}")?;
+    }
+    Ok(())
+}

@@ -1,0 +1,92 @@
+//! Tests `strongroom-signer setup` and `pin` as an operator runs them.
+
+#![expect(clippy::unwrap_used, reason = "a test's helpers fail like the test itself")]
+
+use std::{
+    fs,
+    os::unix::fs::PermissionsExt,
+    path::Path,
+    process::{Command, Output},
+};
+
+use strongroom_domain::{Digest, charter::LogPin};
+use strongroom_secrets::read_secret;
+use strongroom_signer::{
+    config::Config,
+    identity::{Enrolment, Identity},
+    transport::PinnedServers,
+};
+
+const PASSPHRASE: &str = "canary-passphrase-7f3a";
+
+fn run(home: &Path, words: &[&str]) -> Output {
+    Command::new(env!("CARGO_BIN_EXE_strongroom-signer"))
+        .args(words)
+        .args(["--config", "signer.toml"])
+        .current_dir(home)
+        .output()
+        .unwrap()
+}
+
+/// Runs `setup` with a passphrase that the operator chose, in a file with this mode.
+fn setup(home: &Path, name: &str, mode: u32) -> Output {
+    let file = home.join("signer.passphrase");
+    fs::write(&file, format!("{PASSPHRASE}\n")).unwrap();
+    fs::set_permissions(&file, fs::Permissions::from_mode(mode)).unwrap();
+    run(home, &["setup", name])
+}
+
+fn told(output: &Output) -> String {
+    [output.stdout.as_slice(), &output.stderr].map(String::from_utf8_lossy).concat()
+}
+
+#[test]
+fn setup_writes_the_card_of_a_configured_signer() {
+    let home = tempfile::tempdir().unwrap();
+    // An earlier run has failed, and left an empty card.
+    fs::write(home.path().join("zurich-1.card"), "").unwrap();
+    let output = run(home.path(), &["setup", "zurich-1", "--address", "zurich.example:4000"]);
+    assert!(output.status.success(), "{}", told(&output));
+    let card = fs::read(home.path().join("zurich-1.card")).unwrap();
+    let card: serde_json::Value = serde_json::from_slice(&card).unwrap();
+    assert_eq!(card["address"], "zurich.example:4000");
+    let enrolment: Enrolment = serde_json::from_value(card["signer"].clone()).unwrap();
+    assert!(told(&output).contains(&enrolment.card_digits().unwrap()), "{}", told(&output));
+    let config = Config::read(&home.path().join("signer.toml")).unwrap();
+    assert_eq!(config.listen.to_string(), "0.0.0.0:4000");
+    let passphrase = read_secret(&home.path().join("signer.passphrase")).unwrap();
+    let (identity, _) = Identity::open(&config.data, &passphrase).unwrap();
+    assert_eq!(identity.signer(), enrolment.signer);
+    assert!(!told(&output).contains(std::str::from_utf8(passphrase.expose()).unwrap()));
+}
+
+#[test]
+fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
+    let home = tempfile::tempdir().unwrap();
+    let exposed = setup(home.path(), "first", 0o644);
+    assert!(!exposed.status.success());
+    assert!(told(&exposed).contains("chmod 600"), "{}", told(&exposed));
+    assert_eq!(fs::read_dir(home.path().join("data")).unwrap().count(), 0);
+    assert!(setup(home.path(), "first", 0o600).status.success());
+    let second = setup(home.path(), "second", 0o600);
+    assert!(!second.status.success());
+    assert!(told(&second).contains("already exists"), "{}", told(&second));
+    assert!(!home.path().join("second.card").exists());
+    assert!(!(told(&second) + &told(&exposed)).contains(PASSPHRASE));
+}
+
+#[test]
+fn only_the_servers_certificate_can_be_pinned_again() {
+    let home = tempfile::tempdir().unwrap();
+    let succeeds = |words: &[&str]| run(home.path(), words).status.success();
+    let servers = PinnedServers::new(&home.path().join("data"));
+    let pin = LogPin { genesis: Digest([1; 32]), server: Digest([2; 32]) };
+    let renewed = Digest([3; 32]);
+    assert!(succeeds(&["setup", "zurich-1"]));
+    assert!(succeeds(&["pin", &pin.to_string()]));
+    assert!(succeeds(&["pin", "--server", &renewed.to_string()]));
+    assert_eq!(servers.read().unwrap(), [pin.server, renewed]);
+    assert!(succeeds(&["pin", "--server", &renewed.to_string(), "--only"]));
+    assert!(!succeeds(&["pin", &pin.to_string()]));
+    assert_eq!(servers.read().unwrap(), [renewed]);
+}

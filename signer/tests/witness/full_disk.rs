@@ -1,0 +1,79 @@
+//! Tests that the signer's program ends if it can't write, so that its supervisor starts it again.
+
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    net::TcpStream,
+    process::{Command, Stdio},
+    sync::Arc,
+};
+
+use rustls::{ClientConnection, StreamOwned, pki_types::PrivatePkcs8KeyDer};
+use strongroom_domain::{Digest, protocol::Order};
+use strongroom_secrets::{Existing, write_durably};
+use strongroom_signer::transport::PinnedServers;
+use strongroom_signer_connection::{TLS_NAME, accept_if, connecting, encode};
+
+use crate::world::*;
+
+/// Starts the program so that no file can grow, and sends it the orders. It must end with an error.
+/// Returns its last line.
+fn last_words(world: &World, orders: &[Order]) -> String {
+    let data = world.directory();
+    let server = rcgen::generate_simple_self_signed(["server".to_owned()]).unwrap();
+    PinnedServers::new(data).replace(Digest::of(server.cert.der())).unwrap();
+    fs::write(data.join("genesis"), world.genesis().to_string()).unwrap();
+    write_durably(&data.join("passphrase"), passphrase().expose(), Existing::Keep).unwrap();
+    let config = "listen = '127.0.0.1:0'\ndata = '.'\npassphrase_file = 'passphrase'\n";
+    fs::write(data.join("signer.toml"), config).unwrap();
+    // Without the trap, a signal would end the program. `timeout` ends one that wrongly goes on.
+    let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" serve --config \"$1\"";
+    let mut program = Command::new("sh")
+        .args(["-c", script, env!("CARGO_BIN_EXE_strongroom-signer"), "signer.toml"])
+        .current_dir(data)
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut lines = BufReader::new(program.stderr.take().unwrap()).lines().map(Result::unwrap);
+    let listening = lines.find(|line| line.contains("listening")).unwrap();
+    let socket = TcpStream::connect(listening.split_once("address=").unwrap().1.trim()).unwrap();
+    let key = PrivatePkcs8KeyDer::from(server.signing_key.serialize_der()).into();
+    let tls = connecting(server.cert.der().clone(), key, accept_if(|_| true)).unwrap();
+    let connection = ClientConnection::new(Arc::new(tls), TLS_NAME.try_into().unwrap()).unwrap();
+    let mut stream = BufReader::new(StreamOwned::new(connection, socket));
+    for order in orders {
+        stream
+            .get_mut()
+            .write_all(&encode(1, &serde_json::to_vec(order).unwrap()).unwrap())
+            .unwrap();
+        stream.get_mut().flush().unwrap();
+        // Waits for the answer. The last one may be lost when the signer ends.
+        let answer_bytes = stream.fill_buf().map_or(0, <[u8]>::len);
+        stream.consume(answer_bytes);
+    }
+    let last_line = lines.last().unwrap();
+    assert_eq!(program.wait().unwrap().code(), Some(1), "{last_line}");
+    last_line
+}
+
+#[test]
+fn a_signer_ends_if_it_cant_write_its_journal() {
+    let world = World::founded();
+    world.reader().close().unwrap();
+    let words = last_words(&world, &[world.log.cosign(0)]);
+    assert!(words.contains("the journal stopped after a failed write"), "{words}");
+    cosigned(ask(&world.reader(), &world.log.cosign(0)));
+}
+
+#[test]
+fn a_signer_ends_if_it_cant_write_its_copy_of_the_log() {
+    let mut world = World::founded();
+    world.reader().close().unwrap();
+    let known_entries = world.log.entries.len();
+    world.log.grow(1);
+    let extend =
+        Order::Extend { entries: world.log.entries[known_entries..].to_vec(), signed_head: None };
+    let words = last_words(&world, &[extend, world.log.cosign(0)]);
+    assert!(words.contains("the log copy stopped after a failed write"), "{words}");
+    cosigned(ask(&world.reader(), &world.log.cosign(0)));
+}

@@ -1,0 +1,113 @@
+//! A database with replicas: the log uses the primary, and confirms only what a replica has.
+
+use std::time::{Duration, Instant};
+
+use strongroom_ledger::Digest;
+use strongroom_store::conformance::append_after;
+use strongroom_store::{
+    Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Options, Position,
+    PostgresLog, ReadLog,
+};
+
+use crate::cluster::Cluster;
+use crate::{database, open};
+
+/// The location of a database with these hosts, in this order.
+fn location(hosts: [&Cluster; 2], database: &str) -> LogLocation {
+    let sockets = hosts.map(|host| host.socket().display().to_string().replace('/', "%2F"));
+    format!("postgres://postgres@%2Fnowhere,{}/{database}", sockets.join(",")).parse().unwrap()
+}
+
+fn new_value() -> Vec<Change> {
+    vec![Change::create("key".to_owned(), vec![1])]
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn of_several_hosts_the_only_primary_is_used() {
+    let primary = Cluster::start();
+    let url = primary.database();
+    drop(open(&url).await);
+    let other = primary.backup();
+    let location = location([&other, &primary], database(&url));
+    let options = Options::default();
+    let error = location.open(&options).await.err().unwrap();
+    assert!(error.to_string().contains("both primaries"), "{error}");
+
+    // This replica gets nothing more, so whoever reads from it misses the entry.
+    other.kill();
+    std::fs::write(other.data().join("standby.signal"), "").unwrap();
+    other.restart();
+    let log = location.open(&options).await.unwrap();
+    log.append(append_after(log.head(), &["a"])).await.unwrap();
+    assert_eq!(log.read_from(Position::FIRST, 10).await.unwrap().len(), 1);
+    assert_eq!(location.audit(&options).await.unwrap().head().await.unwrap(), log.head());
+    let values = location.key_values(&options, "unused".as_ref()).await.unwrap();
+    assert!(values.write(new_value()).await.unwrap());
+
+    primary.kill();
+    let error = location.open(&options).await.err().unwrap();
+    assert!(matches!(error, OpenError::Unavailable(_)), "{error:?}");
+    assert!(error.to_string().contains("no host is the primary"), "{error}");
+}
+
+/// Runs `commit`, and cancels its statement as soon as that waits for a replica.
+async fn cancelled<T>(cluster: &Cluster, commit: impl Future<Output = T>) -> T {
+    let cancel =
+        "SELECT count(pg_cancel_backend(pid)) FROM pg_stat_activity WHERE wait_event = 'SyncRep'";
+    let cancelling = async {
+        let started = Instant::now();
+        while cluster.sql("postgres", cancel) == "0" {
+            assert!(started.elapsed() < Duration::from_mins(1), "nothing waits for a replica");
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+    };
+    tokio::join!(commit, cancelling).0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_commit_whose_wait_was_cancelled_is_not_confirmed() {
+    let cluster = Cluster::start();
+    let url = cluster.database();
+    // The log must not depend on this setting.
+    let silence = format!("ALTER DATABASE {} SET client_min_messages = error", database(&url));
+    cluster.sql("postgres", &silence);
+    let log = open(&url).await;
+    let options = Options::default();
+    let location = LogLocation::Postgres(url.clone());
+    let values = location.key_values(&options, "unused".as_ref()).await.unwrap();
+    assert!(log.commits_alone().await.unwrap());
+    cluster.sql("postgres", "ALTER SYSTEM SET synchronous_standby_names = 'missing'");
+    cluster.sql("postgres", "SELECT pg_reload_conf()");
+    while log.commits_alone().await.unwrap() {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    // Commits wait only after the checkpointer has read the setting.
+    cluster.sql("postgres", "CHECKPOINT");
+
+    let error = cancelled(&cluster, values.write(new_value())).await.unwrap_err();
+    assert!(error.to_string().contains("replica"), "{error}");
+
+    let idempotency = Some(Idempotency {
+        caller: "caller".to_owned(),
+        key: "key".to_owned(),
+        request_sha256: Digest([7; 32]),
+        outcome: b"done".to_vec(),
+    });
+    let append = Append { idempotency, ..append_after(log.head(), &["a"]) };
+    let appended = cancelled(&cluster, log.append(append)).await;
+    let Err(AppendError::Stopped { reason }) = appended else { panic!("{appended:?}") };
+    assert!(reason.contains("replica"), "{reason}");
+    // The primary has the entry, but neither a reader nor a repeated request gets it.
+    assert_eq!(cluster.sql(database(&url), "SELECT position FROM strongroom_log.head"), "1");
+    assert!(log.read_from(Position::FIRST, 10).await.unwrap().is_empty());
+    assert!(log.outcome("caller", "key").await.is_err());
+
+    drop(log);
+    while cluster.sql("postgres", "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory'")
+        != "0"
+    {
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    let error = cancelled(&cluster, PostgresLog::open(&url, &options)).await.err().unwrap();
+    assert!(error.to_string().contains("replica"), "{error}");
+}

@@ -1,0 +1,145 @@
+# promtool test rules tests/alerts.test.yml
+# Each fault must raise its alert and no other. `1x10 _x5` is the value 1 eleven times, and then nothing five times.
+rule_files: [../packaging/strongroom/usr/share/strongroom/monitoring/alerts.yml]
+evaluation_interval: 1m
+tests:
+  - name: a first day with a takeover, a slow block, a signer's update and a short freeze raises nothing
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active{instance="a"}', values: '1x600 stale 0x838'}
+      - {series: 'strongroom_active{instance="b"}', values: '0x601 1x838'}
+      - {series: 'strongroom_interruptions{covers="everything"}', values: '0x601 1 0x837'}
+      - {series: 'strongroom_interruptions{covers="some"}', values: '0x900 1x5 0x533'}
+      - {series: 'strongroom_alarms_open{task="signers"}', values: '0x1440'}
+      - {series: 'strongroom_signer_connected{signer="zurich-1"}', values: '1x300 0x2 1x1136'}
+      - {series: 'strongroom_signer_entries_behind{signer="zurich-1"}', values: '0x303 5000 2000 3x1134'}
+      - {series: 'strongroom_signer_keys_unusable', values: '0x700 1 0x738'}
+      - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '50000000000-10000x1440'}
+      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x90 101x150 102x200 103x230 104x200 105x200 106x230 107x133'}
+      - {series: 'strongroom_chain_height{network="ethereum"}', values: '1+5x1440'}
+      - {series: 'strongroom_chain_height{network="litecoin-regtest"}', values: '101x1440'}
+      - {series: 'strongroom_log_position', values: '5000+100x1440'}
+      - {series: 'strongroom_read_model_position', values: '4990+100x1440'}
+      - {series: 'strongroom_http_answers_total{status="200"}', values: '0+600x1440'}
+      - {series: 'strongroom_http_answers_total{status="503"}', values: '0x601 900x838'}
+      - {series: 'strongroom_backup_age_seconds', values: 'Inf Inf Inf 0+60x59 1800x1377'}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', eval_time: 24h, exp_samples: []}
+  - name: the only server dies
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x10 stale'}
+    promql_expr_test:
+      - expr: &firing count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: [{labels: '{alertname="StrongroomDown"}', value: 1}]
+  - name: the database is gone, so both servers wait
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active{instance="a"}', values: '1x10 0x10'}
+      - {series: 'strongroom_active{instance="b"}', values: '0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 14m, exp_samples: [{labels: '{alertname="StrongroomDown"}', value: 1}]}
+  - name: too few witnesses sign
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_interruptions{covers="everything"}', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 12m, exp_samples: [{labels: '{alertname="StrongroomStopped"}', value: 1}]}
+  - name: a wallet has too few signers
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_interruptions{covers="some"}', values: '0x10 1x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 21m, exp_samples: [{labels: '{alertname="StrongroomPartlyStopped"}', value: 1}]}
+  - name: a webhook receiver is down
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_alarms_open{task="webhooks"}', values: '0x10 1x10'}
+      - {series: 'strongroom_alarms_open{task="signers"}', values: '0x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 11m, exp_samples: [{labels: '{alertname="StrongroomAlarm", task="webhooks"}', value: 1}]}
+  - name: an Ethereum node loses its peers
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_chain_height{network="ethereum"}', values: '1+5x10 51x60'}
+      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x70'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 41m, exp_samples: [{labels: '{alertname="StrongroomChainStandsStill", network="ethereum"}', value: 1}]}
+  - name: a Bitcoin node loses its peers
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_chain_height{network="bitcoin"}', values: '100x10 101x300'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4h12m, exp_samples: [{labels: '{alertname="StrongroomChainStandsStill", network="bitcoin"}', value: 1}]}
+  - name: the server is overloaded
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_http_answers_total{status="200"}', values: '0+600x30'}
+      - {series: 'strongroom_http_answers_total{status="503"}', values: '0x10 200+200x19'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="StrongroomFailsRequests"}', value: 1}]}
+  - name: the reports stand still
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_log_position', values: '0+500x30'}
+      - {series: 'strongroom_read_model_position', values: '0x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomReportsBehind"}', value: 1}]}
+  - name: a signer is switched off
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_signer_connected{signer="zurich-1"}', values: '1x10 0x10'}
+      - {series: 'strongroom_signer_connected{signer="bern-1"}', values: '1x20'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="StrongroomSignerAway", signer="zurich-1"}', value: 1}]}
+  - name: a signer is too slow
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_signer_entries_behind{signer="zurich-1"}', values: '0+500x30'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: [{labels: '{alertname="StrongroomSignerBehind", signer="zurich-1"}', value: 1}]}
+  - name: an HSM is unplugged
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_signer_keys_unusable', values: '0x10 1x10'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 16m, exp_samples: [{labels: '{alertname="StrongroomSignerKey"}', value: 1}]}
+  - name: a signer's disk fills
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '50000000000-2000000x90'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 70m, exp_samples: [{labels: '{alertname="StrongroomSignerDisk", signer="zurich-1"}', value: 1}]}
+  - name: a signer's disk is almost full, but doesn't change
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_signer_disk_free_bytes{signer="zurich-1"}', values: '500000000x90'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 70m, exp_samples: [{labels: '{alertname="StrongroomSignerDisk", signer="zurich-1"}', value: 1}]}
+  - name: backups fail
+    interval: 1m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_backup_age_seconds', values: '86000+60x150'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2h10m, exp_samples: [{labels: '{alertname="StrongroomBackupOld"}', value: 1}]}
+  - name: nobody has set up backups
+    interval: 5m
+    input_series:
+      - {series: 'strongroom_active', values: '1x1440'}
+      - {series: 'strongroom_backup_age_seconds', values: 'Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf Inf'}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2h10m, exp_samples: [{labels: '{alertname="StrongroomBackupOld"}', value: 1}]}

@@ -1,0 +1,68 @@
+//! A machine on which Strongroom is only installed. A test types commands there, as an operator does.
+
+use std::path::{Path, PathBuf};
+use std::process::{Command, Output};
+
+use super::{Programs, programs, write_private};
+use crate::regtest::process::{Process, free_port};
+
+pub struct FreshMachine {
+    /// The working directory. Its folder `etc` stands for `/etc/strongroom`, and for `~/.config`.
+    pub folder: PathBuf,
+    /// A free port.
+    pub port: u16,
+    /// Another one, for a server's `monitor`.
+    pub monitor_port: u16,
+    process: Option<Process>,
+}
+
+impl FreshMachine {
+    pub fn new(root: &Path, name: &str) -> Self {
+        let folder = root.join(name);
+        std::fs::create_dir_all(folder.join("etc")).expect("a folder");
+        Self { folder, port: free_port(), monitor_port: free_port(), process: None }
+    }
+
+    /// Adds only `--config` to a line without quotes.
+    fn command(&self, line: &str) -> Command {
+        let mut words = line.split_whitespace();
+        let (mut command, config) = match words.next() {
+            Some("strongroom") => (Programs::built().server(), "etc/strongroom.toml"),
+            Some("strongroom-signer") => (Programs::built().signer(), "etc/signer.toml"),
+            _ => panic!("not a command of Strongroom: {line}"),
+        };
+        command.args(words).arg("--config").arg(self.folder.join(config));
+        command.current_dir(&self.folder);
+        command
+    }
+
+    /// Returns the command's standard output. Panics if it fails.
+    pub fn run(&self, line: &str) -> String {
+        programs::run(&self.command(line))
+    }
+
+    pub fn try_run(&self, line: &str) -> Output {
+        programs::output(&self.command(line))
+    }
+
+    /// Starts a command in the background, and waits until `ready`. Its output goes to `PROGRAM.log`.
+    pub fn start(&mut self, line: &str, ready: impl Fn() -> bool) {
+        self.process = Some(Process::start(self.command(line), &self.folder, ready));
+    }
+
+    /// Kills the command in the background.
+    pub fn kill(&mut self) {
+        drop(self.process.take());
+    }
+
+    pub fn read(&self, file: &str) -> String {
+        std::fs::read_to_string(self.folder.join(file)).expect(file)
+    }
+
+    /// Writes a file with mode 0600.
+    pub fn write(&self, file: &str, text: &str) {
+        let path = self.folder.join(file);
+        std::fs::create_dir_all(path.parent().expect("a folder")).expect("a folder");
+        write_private(&path, text);
+    }
+}

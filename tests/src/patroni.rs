@@ -1,0 +1,182 @@
+//! Three PostgreSQL nodes on loopback, with Patroni, etcd and synchronous replication (`scripts/install patroni`).
+
+#![allow(
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    clippy::missing_panics_doc,
+    reason = "a test without its database fails"
+)]
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use serde_json::json;
+
+use crate::journey::TIMEOUT;
+use crate::postgres::{Cluster, programs};
+use crate::regtest::find;
+use crate::regtest::process::{Folder, Process, answers, free_port, request};
+
+pub const NODES: usize = 3;
+/// The key in etcd that names the primary.
+const LEADER_KEY: &str = "/service/ledger/leader";
+const MISSING: &str = "Patroni and etcd: run scripts/install patroni";
+
+/// Dropping it ends all processes, and removes their files.
+pub struct Patroni {
+    nodes: Vec<PatroniNode>,
+    etcd_port: u16,
+    _etcd: Process,
+    _etcd_folder: Folder,
+}
+
+struct PatroniNode {
+    /// `None` while the node is dead. It is dropped before the database, which it would start again.
+    patroni: Option<Process>,
+    database: Cluster,
+    port: u16,
+    rest_port: u16,
+}
+
+impl Patroni {
+    /// Starts all nodes, and waits until the primary has its replicas.
+    pub fn start() -> Self {
+        let folder = Folder::temporary();
+        let etcd_port = free_port();
+        let url = format!("http://127.0.0.1:{etcd_port}");
+        let mut command = Command::new(find("etcd").expect(MISSING));
+        command.arg("--data-dir").arg(folder.path().join("data"));
+        command.args(["--listen-client-urls", &url, "--advertise-client-urls", &url]);
+        command.arg("--listen-peer-urls").arg(format!("http://127.0.0.1:{}", free_port()));
+        let etcd = Process::start(command, folder.path(), || answers(etcd_port, "/health"));
+        let nodes = (0..NODES).map(|_| PatroniNode::configure(etcd_port)).collect();
+        let mut patroni = Self { nodes, etcd_port, _etcd: etcd, _etcd_folder: folder };
+        for node in 0..NODES {
+            patroni.start_node(node);
+        }
+        patroni.await_replicas();
+        patroni
+    }
+
+    /// The location of a log in the database `postgres`, with all hosts.
+    pub fn location(&self) -> String {
+        let hosts: Vec<_> =
+            self.nodes.iter().map(|node| format!("127.0.0.1:{}", node.port)).collect();
+        format!("postgres://postgres@{}/postgres", hosts.join(","))
+    }
+
+    /// Waits until a node is the primary, and returns its index.
+    pub fn primary(&self) -> usize {
+        wait_for("a primary", || {
+            self.nodes.iter().position(|node| answers(node.rest_port, "/primary"))
+        })
+    }
+
+    /// Runs SQL on the primary, and returns the rows as plain text.
+    pub fn sql(&self, sql: &str) -> String {
+        self.nodes[self.primary()].database.sql("postgres", sql)
+    }
+
+    /// Waits until both replicas follow the primary, and Patroni would promote one of them.
+    pub fn await_replicas(&self) {
+        // A node that still copies the database streams too, but under another name.
+        let streaming = "SELECT count(*) FROM pg_stat_replication
+          WHERE state = 'streaming' AND application_name LIKE 'node%'";
+        wait_for("two replicas", || {
+            let has_candidate = self.nodes.iter().any(|node| answers(node.rest_port, "/sync"));
+            (has_candidate && self.sql(streaming) == "2").then_some(())
+        });
+    }
+
+    /// Lets the primary commit without a replica.
+    pub fn end_synchronous_mode(&self) {
+        let port = self.nodes[self.primary()].rest_port;
+        request(port, "PATCH", "/config", r#"{"synchronous_mode":false}"#).expect("a change");
+        let is_empty = "SELECT current_setting('synchronous_standby_names') = ''";
+        wait_for("no synchronous replica", || (self.sql(is_empty) == "t").then_some(()));
+    }
+
+    pub fn start_node(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        let folder = node.database.socket();
+        let mut command = node.database.as_owner(&find("patroni").expect(MISSING));
+        command.arg(folder.join("patroni.yml")).current_dir(folder);
+        node.patroni = Some(Process::start(command, folder, || true));
+    }
+
+    /// Kills Patroni and PostgreSQL on a node, like a power cut.
+    pub fn kill_node(&mut self, index: usize) {
+        let node = &mut self.nodes[index];
+        node.patroni = None;
+        node.database.kill();
+    }
+
+    /// Kills the primary, and returns its index.
+    ///
+    /// The others would now wait for `ttl` until its key in etcd expires. The key is deleted instead, because new versions of
+    /// Patroni demand at least 20 seconds, and with less a busy machine would cause failovers of its own.
+    pub fn kill_primary(&mut self) -> usize {
+        let primary = self.primary();
+        self.kill_node(primary);
+        let key = json!({"key": STANDARD.encode(LEADER_KEY)}).to_string();
+        request(self.etcd_port, "POST", "/v3/kv/deleterange", &key).expect("a deleted key");
+        primary
+    }
+}
+
+impl PatroniNode {
+    /// Writes `patroni.yml`. JSON is also YAML.
+    fn configure(etcd_port: u16) -> Self {
+        let port = free_port();
+        let rest_port = free_port();
+        let database = Cluster::empty(port);
+        let folder = database.socket();
+        let address = format!("127.0.0.1:{port}");
+        let rest_address = format!("127.0.0.1:{rest_port}");
+        let shared_settings = json!({
+            "ttl": 30, "loop_wait": 1, "retry_timeout": 10,
+            "synchronous_mode": true, "synchronous_mode_strict": true,
+            // So that a test can have a replica promoted that lacks commits.
+            "maximum_lag_on_failover": 1_000_000_000,
+            "postgresql": {"use_pg_rewind": true, "parameters": {"wal_keep_size": "1GB"}},
+        });
+        let postgresql = json!({
+            "listen": address, "connect_address": address,
+            "bin_dir": programs(), "data_dir": database.data(), "pgpass": folder.join("pgpass"),
+            "basebackup": ["no-sync", {"checkpoint": "fast"}],
+            "pg_hba": [
+                "local all all trust",
+                "host all all 127.0.0.1/32 trust",
+                "host replication all 127.0.0.1/32 trust",
+            ],
+            "parameters": {"unix_socket_directories": folder, "shared_buffers": "32MB"},
+            "authentication": {
+                "superuser": {"username": "postgres"}, "replication": {"username": "replicator"},
+            },
+        });
+        let settings = json!({
+            "scope": "ledger", "name": format!("node{port}"),
+            "restapi": {"listen": rest_address, "connect_address": rest_address},
+            "etcd3": {"host": format!("127.0.0.1:{etcd_port}")},
+            "bootstrap": {
+                "dcs": shared_settings, "initdb": ["no-sync", {"encoding": "UTF8"}, {"locale": "C"}],
+            },
+            "postgresql": postgresql,
+        });
+        std::fs::write(folder.join("patroni.yml"), settings.to_string()).expect("a file");
+        Self { patroni: None, database, port, rest_port }
+    }
+}
+
+/// Repeats `look` until it returns something. Panics after [`TIMEOUT`].
+pub fn wait_for<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
+    let started = Instant::now();
+    loop {
+        if let Some(value) = look() {
+            return value;
+        }
+        assert!(started.elapsed() < TIMEOUT, "waited in vain for {what}");
+        std::thread::sleep(Duration::from_millis(100));
+    }
+}

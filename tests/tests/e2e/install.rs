@@ -1,0 +1,217 @@
+//! Runs the commands of `docs/operate/deploy.md` on eight empty machines, up to a confirmed withdrawal. The test starts
+//! the services itself, where packages have systemd do it.
+
+use std::net::TcpStream;
+
+use serde_json::{Value, json};
+use strongroom_tests::deployment::{Client, FreshMachine};
+use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_tests::postgres::Cluster;
+use strongroom_tests::regtest::{BitcoinRegtest as _, Core};
+
+const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
+const SIGNERS: [&str; 4] = ["zurich-1", "zurich-2", "geneva-1", "geneva-2"];
+const APPROVERS: [&str; 3] = ["anna", "ben", "chloe"];
+
+/// Returns the guide's command that begins so, without its comment and redirection, and with this test's values.
+fn command(beginning: &str, values: &[(&str, &str)]) -> String {
+    let guide = GUIDE.replace("\\\n", "");
+    let line = guide.lines().find(|line| line.starts_with(beginning)).expect(beginning);
+    let line = line.split(['#', '>']).next().unwrap().to_owned();
+    values.iter().fold(line, |line, value| line.replace(value.0, value.1))
+}
+
+/// The JSON with which a command's output ends.
+fn answer(output: &str) -> Value {
+    serde_json::from_str(&output[output.find('{').expect(output)..]).expect(output)
+}
+
+/// The four groups of five digits that a command printed.
+fn digits(output: &str) -> String {
+    let words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
+    let words: Vec<_> = words.collect();
+    let is_group = |word: &&str| word.len() == 5 && word.bytes().all(|byte| byte.is_ascii_digit());
+    let groups = words.windows(4).find(|groups| groups.iter().all(is_group));
+    groups.expect(output).concat()
+}
+
+struct Machines {
+    server: FreshMachine,
+    signers: [FreshMachine; 4],
+    laptops: [FreshMachine; 3],
+}
+
+impl Machines {
+    fn url(&self) -> String {
+        format!("http://127.0.0.1:{}", self.server.port)
+    }
+
+    /// Returns the digits of each card.
+    fn create_cards(&self) -> Vec<String> {
+        let mut all_digits = Vec::new();
+        let mut create = |machine: &FreshMachine, name: &str, line: &str| {
+            all_digits.push(digits(&machine.run(line)));
+            let card = format!("{name}.card");
+            self.server.write(&format!("cards/{card}"), &machine.read(&card));
+        };
+        for (signer, name) in self.signers.iter().zip(SIGNERS) {
+            let address = format!("127.0.0.1:{}", signer.port);
+            let values = [("zurich-1", name), ("10.0.0.11:3010", address.as_str())];
+            create(signer, name, &command("strongroom-signer setup", &values));
+        }
+        let url = self.url();
+        for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
+            let values = [("anna", name), ("https://custody.example", url.as_str())];
+            create(laptop, name, &command("strongroom approver new", &values));
+        }
+        all_digits
+    }
+
+    fn set_up_server(&self, node: &Core, cluster: &Cluster, destination: &str) {
+        let server = &self.server;
+        // The node has a login already.
+        let cookie = std::fs::read_to_string(node.cookie_file()).unwrap();
+        let (user, password) = cookie.split_once(':').unwrap();
+        server.write("etc/litecoin-regtest.password", password);
+        let url = node.url().replace("://", &format!("://{user}@"));
+        let network = format!("litecoin-regtest={url}");
+        let database = cluster.url("strongroom", "ledger");
+        let values = [
+            ("bitcoin=http://10.0.0.5:8332", network.as_str()),
+            ("postgres://strongroom@db1/ledger", database.as_str()),
+        ];
+        let setup = command("strongroom setup", &values);
+        let setup = format!(
+            "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{}",
+            server.port, server.monitor_port
+        );
+        server.write("database.sql", &server.run(&setup));
+        let script = server.folder.join("database.sql");
+        cluster.program("psql", &["-X", "-f", script.to_str().unwrap(), "postgres"]);
+        let policy = format!(
+            "{}[[destination]]\nlabel = \"broker\"\nnetwork = \"litecoin-regtest\"\n\
+             address = \"{destination}\"\n",
+            server.read("etc/policy.toml")
+        );
+        server.write("etc/policy.toml", &policy);
+        server.run(&setup);
+        assert_eq!(server.read("etc/policy.toml"), policy, "a second run keeps what people wrote");
+    }
+
+    fn sign_charter(&self, all_digits: &[String]) {
+        self.server.run(&command("strongroom charter draft", &[]));
+        let sign = command("strongroom charter sign", &[]);
+        for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
+            laptop.write("draft.json", &self.server.read("draft.json"));
+            let shown = laptop.run(&format!("{sign} --yes"));
+            let lines = shown.lines().skip_while(|line| !line.starts_with("Compare these digits"));
+            let shown_digits: Vec<_> = lines.skip(1).take(7).map(digits).collect();
+            assert!(all_digits.iter().all(|card| shown_digits.contains(card)), "{shown}");
+            let signature = format!("{name}.signature");
+            self.server.write(&signature, &laptop.read(&signature));
+        }
+    }
+
+    /// Returns the pin.
+    fn found(&self) -> String {
+        let server = &self.server;
+        let line = command("strongroom charter found", &[]);
+        // Whoever carries Anna's signature can't get a token in her name.
+        let signature = server.read("anna.signature");
+        let mut forged = answer(&signature);
+        forged["token"]["sha256"] = json!("07".repeat(32));
+        server.write("anna.signature", &forged.to_string());
+        let refusal = String::from_utf8(server.try_run(&line).stderr).unwrap();
+        assert!(refusal.contains("has not signed this API token"), "{refusal}");
+        server.write("anna.signature", &signature);
+        let draft = server.read("draft.json");
+        let mut foreign_draft = answer(&draft);
+        foreign_draft["charter"]["log_key"] = json!("07".repeat(32));
+        server.write("draft.json", &foreign_draft.to_string());
+        let stderr = String::from_utf8(server.try_run(&line).stderr).unwrap();
+        assert!(stderr.contains("another server's keys"), "{stderr}");
+        server.write("draft.json", &draft);
+        let pin = text(&answer(&server.run(&line)), "pin");
+        assert_eq!(text(&answer(&server.run(&line)), "pin"), pin, "it can be repeated");
+        assert_eq!(server.read("etc/data/pin").trim(), pin);
+        pin
+    }
+
+    fn start(&mut self, pin: &str) {
+        let listens = |port: u16| move || TcpStream::connect(("127.0.0.1", port)).is_ok();
+        for signer in &mut self.signers {
+            signer.run(&command("strongroom-signer pin", &[("PIN", pin)]));
+            let is_ready = listens(signer.port);
+            signer.start("strongroom-signer serve", is_ready);
+        }
+        let is_ready = listens(self.server.port);
+        self.server.start("strongroom serve", is_ready);
+    }
+
+    /// Ben and Chloe run the line that Anna's command printed.
+    fn approve(&self, output: &str) {
+        let (_, rest) = output.split_once("strongroom approve ").expect(output);
+        let line = command("strongroom approve ", &[("PROPOSAL", rest.lines().next().unwrap())]);
+        for laptop in &self.laptops[1..] {
+            laptop.run(&format!("{line} --yes"));
+        }
+    }
+
+    /// Interrupts the command while it waits for approvals, and runs it again.
+    fn create_wallet(&mut self) -> Value {
+        let line = command("strongroom wallet new", &[("bitcoin", "litecoin-regtest")]);
+        let log = self.laptops[0].folder.join("strongroom.log");
+        let output = || std::fs::read_to_string(&log).unwrap_or_default();
+        self.laptops[0].start(&line, || output().ends_with('\n'));
+        self.laptops[0].kill();
+        self.approve(&output());
+        answer(&self.laptops[0].run(&line))
+    }
+}
+
+#[test]
+fn the_guide_leads_to_a_confirmed_withdrawal() {
+    let root = tempfile::tempdir().unwrap();
+    let cluster = Cluster::start();
+    let node = Core::litecoind();
+    let destination = node.new_address();
+    let machine = |name: &str| FreshMachine::new(root.path(), name);
+    let mut machines = Machines {
+        server: machine("server"),
+        signers: SIGNERS.map(machine),
+        laptops: APPROVERS.map(machine),
+    };
+    // A node without a recent block says that it is still downloading the chain.
+    node.mine(1);
+    let all_digits = machines.create_cards();
+    machines.set_up_server(&node, &cluster, &destination);
+    machines.sign_charter(&all_digits);
+    assert!(!machines.server.try_run("strongroom check").status.success(), "nothing runs yet");
+    let pin = machines.found();
+    machines.start(&pin);
+    let checked = machines.server.run(&command("strongroom check", &[]));
+    assert!(checked.contains("the server talks to all 4"), "{checked}");
+    let created = machines.create_wallet();
+
+    let anna = &machines.laptops[0];
+    let client = Client::new(&machines.url(), &anna.folder.join("etc/strongroom-anna/token"));
+    assert_eq!(client.get("/keys").ok()["items"].as_array().unwrap().len(), 1);
+    let [wallet, account, address] =
+        ["wallet", "account", "address"].map(|name| text(&created, name));
+    node.fund(&address, 50_000_000);
+    node.mine(6);
+    let is_credited = |answer: &Value| answer["account"]["available"] == "50000000";
+    client.wait(&format!("/accounts/{account}"), TIMEOUT, is_credited);
+    let values = [
+        ("bc1q…", destination.as_str()),
+        ("WALLET", wallet.as_str()),
+        ("ACCOUNT", account.as_str()),
+    ];
+    let requested = anna.run(&command("strongroom wallet pay", &values));
+    machines.approve(&requested);
+    let transfer = format!("/transactions/{}", text(&answer(&requested), "transaction"));
+    client.wait(&transfer, TIMEOUT, |_| node.must("getrawmempool", json!([])) != json!([]));
+    node.mine(6);
+    client.wait(&transfer, TIMEOUT, |story| story["transaction"]["state"] == "confirmed");
+    assert_eq!(node.must("getreceivedbyaddress", json!([destination])).as_f64(), Some(0.001));
+}

@@ -1,0 +1,175 @@
+//! New keys for the server after a break-in. The log goes on, and the thief's keys are worth nothing.
+
+use std::{fs, path::Path, process::Command};
+
+use serde_json::Value;
+use strongroom_commands::{checkpoints::CheckpointSigner as _, signers::HeadSigner as _};
+use strongroom_domain::{
+    Bytes, Network, Rule,
+    protocol::{Order, Reply, SignedHead},
+    statement,
+};
+use strongroom_ledger::{Checkpoint, Note, WitnessPolicy};
+use strongroom_secrets::{Existing, read_secret, write_durably};
+use strongroom_server::data_directory::{DataDirectory, OpenLogKeys, TlsIdentity};
+use strongroom_signer::{consumption::Record, journal::Journal};
+use strongroom_store::{Head, SqliteAudit};
+use strongroom_tests::{
+    deployment::{Deployment, Networks},
+    journey::{Payment, amounts, text},
+};
+
+use super::hostile::link::Link;
+
+const NETWORK: Network = Network::LITECOIN_REGTEST;
+
+/// Runs a command that must succeed, and returns what it printed.
+fn run(command: &mut Command) -> Vec<u8> {
+    let output = command.output().unwrap();
+    assert!(output.status.success(), "{command:?}: {}", String::from_utf8_lossy(&output.stderr));
+    output.stdout
+}
+
+/// Runs `strongroom identity`.
+fn identity(strongroom: &Deployment, arguments: &[&str], config: &Path) -> Value {
+    let mut command = strongroom.desk.programs.server();
+    command.arg("identity").args(arguments).arg("--config").arg(config);
+    serde_json::from_slice(&run(&mut command)).unwrap()
+}
+
+fn server_keys(strongroom: &Deployment) -> (TlsIdentity, OpenLogKeys) {
+    let passphrase = read_secret(&strongroom.server.folder.join("passphrase")).unwrap();
+    DataDirectory::open(&strongroom.server.data).unwrap().keys(&passphrase).unwrap()
+}
+
+/// Runs `strongroom backup` or `strongroom restore`.
+fn with_backup(strongroom: &Deployment, word: &str) {
+    let mut command = strongroom.desk.programs.server();
+    command.arg(word).arg(strongroom.root.join("backup"));
+    run(command.arg("--config").arg(strongroom.server.config()));
+}
+
+/// Creates new keys, backs them up, and lets every signer accept only the new certificate.
+fn renew_and_pin(strongroom: &Deployment) {
+    let config = strongroom.server.folder.join("strongroom.toml");
+    let hash = text(&identity(strongroom, &["renew"], &config), "tls_certificate_sha256");
+    with_backup(strongroom, "backup");
+    for signer in &strongroom.signers {
+        let mut pin = strongroom.desk.programs.signer();
+        pin.args(["pin", "--server", &hash, "--only", "--config"]);
+        run(pin.arg(signer.folder.join("signer.toml")));
+    }
+}
+
+fn propose_and_approve(strongroom: &Deployment) {
+    let desk = &strongroom.desk;
+    let config = strongroom.root.join("proposer.toml");
+    let token_file = desk.institution.initiator.token_file.display();
+    let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
+    write_durably(&config, settings.as_bytes(), Existing::Keep).unwrap();
+    let public_keys = strongroom.server.data.join("server.json").display().to_string();
+    let proposed = identity(strongroom, &["propose", &public_keys], &config);
+    desk.approve(&text(&proposed, "proposal"));
+}
+
+/// Exports the last proof of reserves again, which fails if its secret is another one now.
+fn export_reserves_again(strongroom: &Deployment) {
+    strongroom.export_reserves("reserves-again");
+    let secret = |name: &str| fs::read(strongroom.root.join(name)).unwrap();
+    assert_eq!(secret("reserves-again.secret"), secret("reserves.secret"));
+}
+
+/// Signs the newest checkpoint's tree with the stolen keys, and asks a signer to cosign that.
+fn cosign_as_thief(strongroom: &Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) -> Reply {
+    let saved = fs::read_to_string(strongroom.server.data.join("checkpoint")).unwrap();
+    let note: Note = saved.parse().unwrap();
+    let newest: Checkpoint = note.text().parse().unwrap();
+    let checkpoint = keys.sign(&policy.logs()[0], newest.head()).unwrap();
+    let (certificate, _) = server_keys(strongroom);
+    let mut link = Link::open(&strongroom.signers[0], Some(&certificate));
+    link.ask(&Order::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
+}
+
+/// Lets a signer claim the last possible name with the stolen key, for the entry after the backup. That key was still in
+/// force there.
+fn claim_as_thief(strongroom: &mut Deployment, keys: &OpenLogKeys, policy: &WitnessPolicy) {
+    let head_of = |log: &Path| SqliteAudit::open_read_only(log).unwrap().head().unwrap();
+    let position = head_of(&strongroom.root.join("backup/log.db")).position.next().unwrap();
+    let whole_log = SqliteAudit::open_read_only(strongroom.log_file()).unwrap();
+    let head = Head { position, leaf: whole_log.read_from(position, 1).unwrap()[0].leaf() };
+    let verifier = &policy.logs()[0];
+    let log = verifier.origin().as_str().strip_prefix("strongroom/").unwrap().parse().unwrap();
+    let log_key = Bytes(verifier.keys()[0].bytes().to_vec());
+    let name_number = u32::MAX;
+    let signature = keys.sign_head(&log_key, &statement::head(log, name_number, head)).unwrap();
+    // The signer with the shortest copy lies, because another one may be alone with the last entry.
+    let signers = strongroom.signers.iter_mut();
+    let signer = signers
+        .min_by_key(|signer| signer.data.join("log.jsonl").metadata().unwrap().len())
+        .unwrap();
+    signer.stop();
+    let opened = Journal::open::<Record>(&signer.data.join("journal")).unwrap();
+    let claim = Record::SignedHead(SignedHead { name_number, head, signature });
+    opened.journal.append_durable(&[claim]).unwrap();
+    drop(opened);
+    signer.start();
+}
+
+#[test]
+fn the_log_goes_on_with_new_keys() {
+    let root = tempfile::tempdir().unwrap();
+    let mut strongroom = Deployment::start(root.path(), Networks::without_bitcoin());
+    let destination = strongroom.outside_address(NETWORK);
+    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let custody = strongroom.desk.custody(NETWORK);
+    let (deposit, amount, fee_cap) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposit);
+    strongroom.prove_reserves();
+    let auditor = strongroom.desk.client(&strongroom.desk.institution.auditor);
+    let old_policy = auditor.text("/log/policy");
+    let (stolen_certificate, stolen_keys) = server_keys(&strongroom);
+
+    // The server changes keys while it runs.
+    strongroom.restart_server(renew_and_pin);
+    propose_and_approve(&strongroom);
+    let confirmed = strongroom.withdraw(&Payment { custody, destination, amount, fee_cap });
+    let transfer = text(&confirmed["transaction"], "transaction");
+    let (receipt, report) = strongroom.receipt(&transfer, "transfer.confirmed");
+    assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
+
+    // Signers refuse the old certificate and the old keys.
+    let status = serde_json::to_vec(&Order::Status).unwrap();
+    for signer in &strongroom.signers {
+        assert!(Link::open(signer, Some(&stolen_certificate)).exchange(&status).is_err());
+    }
+    let reply = cosign_as_thief(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
+    assert!(
+        matches!(&reply, Reply::Refused(refusal) if refusal.rule == Rule::SignerCheckpoint),
+        "{reply:?}"
+    );
+
+    // After a crash, the server finds the keys that are in force, and those of the earlier proof.
+    strongroom.server.kill();
+    strongroom.server.start();
+    export_reserves_again(&strongroom);
+
+    let log = strongroom.log_file().display().to_string();
+    let checkpoint = strongroom.server.data.join("checkpoint").display().to_string();
+    let policy = receipt.with_file_name("policy").display().to_string();
+    let (code, report) =
+        strongroom.desk.replay(&["verify", &log, "--checkpoint", &checkpoint, "--policy", &policy]);
+    assert_eq!(code, 0, "{report}");
+    super::spine::the_audit_agrees(&strongroom);
+
+    // The machine is lost, and the backup's log lacks the change of keys.
+    let new_policy = auditor.text("/log/policy");
+    strongroom.server.stop();
+    claim_as_thief(&mut strongroom, &stolen_keys, &old_policy.parse().unwrap());
+    fs::remove_dir_all(&strongroom.server.data).unwrap();
+    with_backup(&strongroom, "restore");
+    strongroom.server.start();
+    assert_eq!(auditor.text("/log/policy"), new_policy);
+    let story = auditor.get(&format!("/transactions/{transfer}")).ok();
+    assert_eq!(story["transaction"]["state"], "confirmed");
+    strongroom.stop();
+}

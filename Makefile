@@ -1,13 +1,14 @@
 # What people type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start quick-start-rest setup-hsm setup-approval-workflows create-test-wallets \
-        screenshots check test test-all deny bench bench-peers
+        screenshots check test test-all deny bench bench-peers packages
 
 help:
 	@echo "make quick-start            run everything here, with a real withdrawal on each chain"
 	@echo "make quick-start ONESHOT=1  the same, then stop; exits 0 only if every step succeeded"
 	@echo "make quick-start LIGHTNING=1  the same, also with a deposit and a withdrawal over Lightning"
 	@echo "make screenshots            the same, then replace the pictures in docs/screenshots"
+	@echo "make packages               Debian packages and images in target/packages"
 	@echo "make check                  format, and lints and unit tests of the libraries"
 	@echo "make test                   every test that needs no long build"
 	@echo "make test-all               every test"
@@ -68,6 +69,9 @@ test:
 test-all:
 	cargo fmt --all --check
 	scripts/test --all
+
+packages:
+	scripts/package
 
 deny:
 	@command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked" >&2; exit 1; }

@@ -1,57 +1,45 @@
-# Server, four signers and everything that later backends and networks need. The embedded default
-# needs none of the databases: `make quick-start` runs without containers.
-#
-# Before the first `up`: docs/operate/deploy.md says how the identities, the charter and the passphrase
-# files get into ./deployment.
-x-signer: &signer
-  build: .
-  entrypoint: ["strongroom-signer", "serve", "--config", "/etc/strongroom/signer.toml"]
+# A server and four signers on one machine, from the images of `make packages`. It is for trying things out,
+# because whoever has this machine has all signers. docs/operate/packages.md has the commands before the first `up`.
+x-hardened: &hardened
   restart: unless-stopped
   read_only: true
   tmpfs: [/tmp]
   cap_drop: [ALL]
-  security_opt: ["no-new-privileges:true"]
+  security_opt: [no-new-privileges]
+
+x-signer: &signer
+  <<: *hardened
+  image: localhost/strongroom-signer:${STRONGROOM_VERSION:-0.1.0}
+  command: [serve]
   # Signers only listen, and only the server reaches them.
   networks: [signers]
 
 services:
   server:
-    build: .
-    command: ["serve", "--config", "/etc/strongroom/strongroom.toml"]
-    restart: unless-stopped
-    read_only: true
-    tmpfs: [/tmp]
-    cap_drop: [ALL]
-    security_opt: ["no-new-privileges:true"]
+    <<: *hardened
+    image: localhost/strongroom:${STRONGROOM_VERSION:-0.1.0}
+    command: [serve]
     ports: ["127.0.0.1:3008:3008"]
-    volumes:
-      - ./deployment/server:/etc/strongroom:ro
-      - server-data:/var/lib/strongroom
-    secrets: [server-passphrase]
+    volumes: ["./deployment/server:/etc/strongroom", "./deployment/work:/work", "server-data:/var/lib/strongroom"]
     networks: [signers, nodes, stores]
-    depends_on: [signer-1, signer-2, signer-3, signer-4]
 
   signer-1:
     <<: *signer
-    volumes: ["./deployment/signer-1:/etc/strongroom:ro", "signer-1-data:/var/lib/strongroom"]
-    secrets: [signer-1-passphrase]
+    volumes: ["./deployment/signer-1:/etc/strongroom", "signer-1-data:/var/lib/strongroom-signer"]
   signer-2:
     <<: *signer
-    volumes: ["./deployment/signer-2:/etc/strongroom:ro", "signer-2-data:/var/lib/strongroom"]
-    secrets: [signer-2-passphrase]
+    volumes: ["./deployment/signer-2:/etc/strongroom", "signer-2-data:/var/lib/strongroom-signer"]
   signer-3:
     <<: *signer
-    volumes: ["./deployment/signer-3:/etc/strongroom:ro", "signer-3-data:/var/lib/strongroom"]
-    secrets: [signer-3-passphrase]
+    volumes: ["./deployment/signer-3:/etc/strongroom", "signer-3-data:/var/lib/strongroom-signer"]
   signer-4:
     <<: *signer
-    environment:
-      SOFTHSM2_CONF: /etc/strongroom/softhsm2.conf
-    volumes: ["./deployment/signer-4:/etc/strongroom:ro", "signer-4-data:/var/lib/strongroom"]
-    secrets: [signer-4-passphrase, signer-4-pin]
+    volumes: ["./deployment/signer-4:/etc/strongroom", "signer-4-data:/var/lib/strongroom-signer"]
 
+  # The other services start only if they are named: `docker compose up postgres`.
   postgres:
     image: postgres:17
+    profiles: [development]
     environment:
       POSTGRES_USER: strongroom
       POSTGRES_DB: strongroom
@@ -64,6 +52,7 @@ services:
   # For development: without TLS and users. docs/operate/backends.md says what production needs.
   kurrentdb:
     image: kurrentplatform/kurrentdb:25.1
+    profiles: [development]
     environment:
       KURRENTDB_INSECURE: "true"
       KURRENTDB_RUN_PROJECTIONS: None
@@ -74,18 +63,21 @@ services:
 
   vault:
     image: hashicorp/vault:1.20
+    profiles: [development]
     cap_add: [IPC_LOCK]
     volumes: [vault-data:/vault/file]
     networks: [stores]
 
   bitcoind:
     image: bitcoin/bitcoin:29
+    profiles: [development]
     command: ["-regtest", "-server", "-rpcbind=0.0.0.0", "-rpcallowip=0.0.0.0/0", "-fallbackfee=0.0001"]
     volumes: [bitcoind-data:/home/bitcoin/.bitcoin]
     networks: [nodes]
 
   anvil:
     image: ghcr.io/foundry-rs/foundry:v1.7.1
+    profiles: [development]
     entrypoint: ["anvil", "--host", "0.0.0.0"]
     networks: [nodes]
 
@@ -108,10 +100,4 @@ volumes:
   bitcoind-data:
 
 secrets:
-  server-passphrase: {file: ./deployment/server/passphrase}
-  signer-1-passphrase: {file: ./deployment/signer-1/passphrase}
-  signer-2-passphrase: {file: ./deployment/signer-2/passphrase}
-  signer-3-passphrase: {file: ./deployment/signer-3/passphrase}
-  signer-4-passphrase: {file: ./deployment/signer-4/passphrase}
-  signer-4-pin: {file: ./deployment/signer-4/pin}
   postgres-password: {file: ./deployment/postgres-password}

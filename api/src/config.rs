@@ -47,6 +47,8 @@ pub struct Config {
     pub witnesses: Vec<WitnessConfig>,
     #[serde(default)]
     pub webhooks: Vec<crate::webhooks::WebhookConfig>,
+    /// If it is missing, the server sends no e-mail.
+    pub mail: Option<crate::mail::MailConfig>,
     #[serde(default)]
     pub transparency: Transparency,
     #[serde(default)]
@@ -413,6 +415,9 @@ impl Config {
         }
         for webhook in &mut self.webhooks {
             webhook.below(base);
+        }
+        if let Some(mail) = &mut self.mail {
+            mail.below(base);
         }
         for node in &mut self.nodes {
             node.below(base);

@@ -17,7 +17,7 @@
 //! 1. [`connections`], [`graphql`], [`rest`], [`reports`], [`sign_in`]: HTTP. Nothing below knows of it.
 //! 2. [`application`]: what callers can ask for.
 //! 3. [`authorisation`], [`caller`], [`failure`], `slots`: who may ask, and what can go wrong.
-//! 4. Everything else: sessions and tokens, webhooks, alarms and controls.
+//! 4. Everything else: sessions and tokens, webhooks, e-mail, alarms and controls.
 
 pub mod access;
 pub mod alarms;
@@ -30,6 +30,7 @@ pub mod connections;
 pub mod controls;
 pub mod failure;
 pub mod graphql;
+pub mod mail;
 pub mod names;
 pub mod reports;
 pub mod rest;

@@ -1,24 +1,92 @@
-//! The names of the institution's people, which its pages show beside their ids. Nobody can delete anything from the
-//! log, so the names are in the server's state, and can be erased.
+//! The names and e-mail addresses of the institution's people. Nobody can delete anything from the log, so they are in
+//! the server's state, and can be erased.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, fmt};
 
+use serde::{Deserialize, Serialize};
 use strongroom_domain::{PersonId, policy::Label};
 
 use crate::state::{ServerState, StateError};
 
-/// Under which the server's state has them.
-const KEY: &str = "names";
+/// The key in the server's state.
+const KEY: &str = "contacts";
 
 /// The people who have a name.
 pub type Names = BTreeMap<PersonId, Label>;
 
-/// Replaces all names, so whoever isn't in `names` has none any more.
+/// The people who have a name or an e-mail address.
+pub type Contacts = BTreeMap<PersonId, Contact>;
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Contact {
+    pub name: Option<Label>,
+    pub email: Option<EmailAddress>,
+}
+
+/// An address that has only visible ASCII characters, so it can't add a line to a message's header.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct EmailAddress(pub(crate) lettre::Address);
+
+impl TryFrom<String> for EmailAddress {
+    type Error = &'static str;
+
+    fn try_from(text: String) -> Result<Self, &'static str> {
+        let is_visible = text.bytes().all(|byte| byte.is_ascii_graphic());
+        let address = lettre::Address::try_from(text).ok().filter(|_| is_visible);
+        address.map(Self).ok_or("write an e-mail address like anna@example.com, in ASCII")
+    }
+}
+
+impl From<EmailAddress> for String {
+    fn from(address: EmailAddress) -> Self {
+        address.to_string()
+    }
+}
+
+impl fmt::Display for EmailAddress {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(&self.0, f)
+    }
+}
+
+/// Erases all names and addresses, and stores these names.
 pub async fn replace(state: &ServerState, names: &Names) -> Result<(), StateError> {
-    state.put(KEY, names).await
+    let mut contacts = Contacts::new();
+    for (person, name) in names {
+        contacts.insert(*person, Contact { name: Some(name.clone()), email: None });
+    }
+    state.put(KEY, &contacts).await
+}
+
+/// Changes the contacts all at once. Calls `edit` again if somebody else has changed them meanwhile.
+pub async fn change(
+    state: &ServerState,
+    edit: impl Fn(&mut Contacts) + Send,
+) -> Result<Contacts, StateError> {
+    loop {
+        let loaded = state.get::<Contacts>(KEY).await?;
+        let mut contacts = loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
+        edit(&mut contacts);
+        contacts.retain(|_, contact| contact.name.is_some() || contact.email.is_some());
+        let change = match &loaded {
+            Some(loaded) => state.replace(loaded, &contacts)?,
+            None => state.create(KEY, &contacts)?,
+        };
+        if state.write(vec![change]).await? {
+            return Ok(contacts);
+        }
+    }
 }
 
 /// Empty if nobody has stored any.
+pub async fn contacts(state: &ServerState) -> Result<Contacts, StateError> {
+    Ok(state.get(KEY).await?.map_or_else(Contacts::new, |loaded| loaded.value))
+}
+
+/// Reads only the names, which more people may see than the addresses.
 pub async fn read(state: &ServerState) -> Result<Names, StateError> {
-    Ok(state.get(KEY).await?.map_or_else(Names::new, |loaded| loaded.value))
+    let contacts = contacts(state).await?.into_iter();
+    Ok(contacts.filter_map(|(person, contact)| Some((person, contact.name?))).collect())
 }

@@ -3,8 +3,8 @@
 
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, CLEARANCES, CLIENTS, COUNTERPARTIES, Column,
-    DAILY_BALANCES, DEPOSITS, DIFFERENCES, ERASURES, FREEZES, HOLDINGS, HOLDS, KEYS, LISTS,
-    NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, REFUSALS,
+    DAILY_BALANCES, DEPOSITS, DESTINATIONS, DIFFERENCES, ERASURES, FREEZES, HOLDINGS, HOLDS, KEYS,
+    LISTS, NAME_REQUESTS, PARTIAL_SIGNATURES, POLICIES, POSTINGS, PRICES, PROPOSALS, REFUSALS,
     RESERVE_REMARKS, RESERVES, Report, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
 
@@ -46,11 +46,38 @@ impl Endpoint {
         self.report.columns.iter().filter(|column| column.filterable)
     }
 
+    /// The parameters by which callers can search, and choose days.
+    pub fn lookups(&self) -> impl Iterator<Item = &'static Column> {
+        let search = self.report.is_searchable().then_some(&SEARCH);
+        let days = self.report.days_column().map(|_| &DAYS);
+        search.into_iter().chain(days.into_iter().flatten())
+    }
+
     /// The columns by which callers can sort.
     pub fn sortable(&self) -> impl Iterator<Item = &'static Column> {
         self.report.columns.iter().filter(|column| column.sortable)
     }
 }
+
+static SEARCH: Column = Column::text(
+    "q",
+    "Example",
+    "Returns only rows that this text fits, in upper or lower case: any part of a name or of a reference, an id or its \
+     last 8 characters, or an address. One or two characters find only the beginning of a name.",
+);
+
+static DAYS: [Column; 2] = [
+    Column::text(
+        "since",
+        "2026-01-01",
+        "Returns only rows that were created on this day or later, in UTC.",
+    ),
+    Column::text(
+        "until",
+        "2026-01-31",
+        "Returns only rows that were created on this day or earlier, in UTC.",
+    ),
+];
 
 pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint {
@@ -94,6 +121,7 @@ pub static ENDPOINTS: &[Endpoint] = &[
         item: Some("read-deposits"),
         ..Endpoint::list(&DEPOSITS, "/api/v1/deposits", "read-deposits")
     },
+    Endpoint::list(&DESTINATIONS, "/api/v1/destinations", "read-transfers"),
     Endpoint::list(&SIGNERS, "/api/v1/signers", "read-signers"),
     // Who unlocked a signer is a matter of its keys.
     Endpoint::list(&VISITS, "/api/v1/visits", "read-keys"),

@@ -118,7 +118,7 @@ pub use id::{
 };
 pub use intent::{Intent, PaymentRequest};
 pub use item::Item;
-pub use network::{FundsModel, Network, NetworkError, SignatureKind};
+pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
 pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{Refusal, Rule, RuleError};

@@ -31,6 +31,16 @@ struct Row {
     unit: &'static str,
     /// The network whose coins it moves, as Lightning moves Bitcoin's. `None` if it has its own coins.
     coins_of: Option<Network>,
+    public_names: Option<PublicNames>,
+}
+
+/// How people know a main network. It is only shown, so it can be changed at any time.
+#[derive(Clone, Copy, Debug)]
+pub struct PublicNames {
+    pub network: &'static str,
+    pub coin: &'static str,
+    /// What comes before a transaction's id in a link to a block explorer.
+    pub explorer: &'static str,
 }
 
 /// Whether a transaction can limit what it costs.
@@ -103,10 +113,19 @@ macro_rules! coins_of {
     };
 }
 
+macro_rules! public_names {
+    () => {
+        None
+    };
+    ($network:literal, $coin:literal, $explorer:literal) => {
+        Some(PublicNames { network: $network, coin: $coin, explorer: $explorer })
+    };
+}
+
 macro_rules! networks {
     ($($(#[$doc:meta])* $constant:ident: $name:literal, $caip2:literal, $funds:ident, $assets:ident,
         $signs:ident, $costs:ident, $block_ms:literal, $symbol:literal, $decimals:literal,
-        $unit:literal $(of $coins_of:ident)?;)*) => {
+        $unit:literal $(of $coins_of:ident)? $(=> $($public_name:literal),*)?;)*) => {
         impl Network {
             $($(#[$doc])* pub const $constant: Self = Self { row: &Row {
                 name: $name,
@@ -120,6 +139,7 @@ macro_rules! networks {
                 decimals: $decimals,
                 unit: $unit,
                 coins_of: coins_of!($($coins_of)?),
+                public_names: public_names!($($($public_name),*)?),
             } };)*
 
             pub const ALL: [Self; [$($name),*].len()] = [$(Self::$constant),*];
@@ -132,31 +152,44 @@ macro_rules! networks {
 // change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
 networks! {
     // name, CAIP-2 id, funds, assets, signs, costs, milliseconds between blocks, symbol, decimals, unit
-    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Outputs, Coins, Taproot, Capped, 600_000, "BTC", 8, "satoshi";
+    // => for main networks: what people call the network and its coin, and a block explorer
+    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Outputs, Coins, Taproot, Capped, 600_000, "BTC", 8, "satoshi"
+        => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
     BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Taproot, Capped, 0, "BTC", 8, "satoshi";
-    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Outputs, Coins, Taproot, Capped, 150_000, "LTC", 8, "litoshi";
+    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Outputs, Coins, Taproot, Capped, 150_000, "LTC", 8, "litoshi"
+        => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
     LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Outputs, Coins, Taproot, Capped, 0, "LTC", 8, "litoshi";
     /// The id names the first block that Bitcoin doesn't have.
-    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Outputs, Coins, Ecdsa, Capped, 600_000, "BCH", 8, "satoshi";
+    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Outputs, Coins, Ecdsa, Capped, 600_000, "BCH", 8, "satoshi"
+        => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
     /// The id is the same as for Bitcoin's regtest, because both chains begin with the same block.
     BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Ecdsa, Capped, 0, "BCH", 8, "satoshi";
-    ETHEREUM: "ethereum", "eip155:1", Nonces, Tokens, Ecdsa, Capped, 12_000, "ETH", 18, "wei";
+    ETHEREUM: "ethereum", "eip155:1", Nonces, Tokens, Ecdsa, Capped, 12_000, "ETH", 18, "wei"
+        => "Ethereum", "Ether", "https://etherscan.io/tx/";
     /// A development chain: anvil's and hardhat's default chain id.
     ETHEREUM_DEV: "ethereum-dev", "eip155:31337", Nonces, Tokens, Ecdsa, Capped, 0, "ETH", 18, "wei";
-    POLYGON: "polygon", "eip155:137", Nonces, Tokens, Ecdsa, Capped, 2_000, "POL", 18, "wei";
-    BSC: "bsc", "eip155:56", Nonces, Tokens, Ecdsa, Capped, 750, "BNB", 18, "wei";
-    ARBITRUM: "arbitrum", "eip155:42161", Nonces, Tokens, Ecdsa, Capped, 250, "ETH", 18, "wei";
-    OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, 2_000, "ETH", 18, "wei";
-    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, 400, "SOL", 9, "lamport";
+    POLYGON: "polygon", "eip155:137", Nonces, Tokens, Ecdsa, Capped, 2_000, "POL", 18, "wei"
+        => "Polygon", "Polygon", "https://polygonscan.com/tx/";
+    BSC: "bsc", "eip155:56", Nonces, Tokens, Ecdsa, Capped, 750, "BNB", 18, "wei"
+        => "BNB Chain", "BNB", "https://bscscan.com/tx/";
+    ARBITRUM: "arbitrum", "eip155:42161", Nonces, Tokens, Ecdsa, Capped, 250, "ETH", 18, "wei"
+        => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
+    OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, 2_000, "ETH", 18, "wei"
+        => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
+    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, 400, "SOL", 9, "lamport"
+        => "Solana", "Solana", "https://explorer.solana.com/tx/";
     /// The public test network.
     SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, 400, "SOL", 9, "lamport";
-    TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, 3_000, "TRX", 6, "sun";
+    TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, 3_000, "TRX", 6, "sun"
+        => "Tron", "Tron", "https://tronscan.org/#/transaction/";
     /// A public test network.
     TRON_NILE: "tron-nile", "tron:3448148188", Expiring, Tokens, Ecdsa, Capped, 3_000, "TRX", 6, "sun";
-    CARDANO: "cardano", "cardano:1-764824073", Outputs, Tokens, Ed25519, Capped, 20_000, "ADA", 6, "lovelace";
+    CARDANO: "cardano", "cardano:1-764824073", Outputs, Tokens, Ed25519, Capped, 20_000, "ADA", 6, "lovelace"
+        => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
     /// The public test network that is upgraded with the main one.
     CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Outputs, Tokens, Ed25519, Capped, 20_000, "ADA", 6, "lovelace";
-    STARKNET: "starknet", "starknet:SN_MAIN", Nonces, Tokens, Ecdsa, Capped, 4_000, "STRK", 18, "fri";
+    STARKNET: "starknet", "starknet:SN_MAIN", Nonces, Tokens, Ecdsa, Capped, 4_000, "STRK", 18, "fri"
+        => "Starknet", "Starknet", "https://voyager.online/tx/";
     /// The public test network.
     STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", Nonces, Tokens, Ecdsa, Capped, 4_000, "STRK", 18, "fri";
     /// A development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are simpler.
@@ -239,6 +272,11 @@ impl Network {
     /// Whether wallets on this network can hold the asset, if the policy admits it.
     pub fn holds(self, asset: Asset) -> bool {
         asset.network() == self.native_asset().network()
+    }
+
+    /// `None` for test networks, and for those without a public chain.
+    pub const fn public_names(self) -> Option<PublicNames> {
+        self.row.public_names
     }
 
     /// The ticker of the native coins.

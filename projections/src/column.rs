@@ -18,11 +18,30 @@ pub struct Column {
     pub filterable: bool,
     /// Lists can be sorted by it, with an index.
     pub sortable: bool,
+    /// Lists that are filtered by this other column have their own index for sorting.
+    pub sorted_within: Option<&'static str>,
+    pub lookup: Option<Lookup>,
     /// Every row has a value.
     pub required: bool,
     /// The column isn't stored. Whenever a row is read, this SQL expression computes it. It may use
     /// other reports.
     pub sql: Option<&'static str>,
+}
+
+/// The way in which a search, or a range of days, finds rows by a column.
+#[derive(Clone, Copy)]
+pub enum Lookup {
+    /// By any part of its text, in upper or lower case. One or two characters find only the beginning, and only if the
+    /// column is sortable.
+    Part,
+    /// By the whole id, or by its last eight characters, which pages show.
+    ShortId,
+    /// By its whole text. The column must be filterable.
+    Whole,
+    /// By whatever finds the row of this report whose key it contains. The column must be filterable.
+    Through(&'static Report),
+    /// By a range of days. The column must have the time of the entry that created the row.
+    Days,
 }
 
 /// What a column contains.
@@ -52,10 +71,18 @@ pub enum Kind {
 
 impl Column {
     const fn new(kind: Kind, name: &'static str, description: &'static str) -> Self {
-        let filterable = false;
-        let sortable = false;
-        let required = true;
-        Self { name, description, kind, example: "", filterable, sortable, required, sql: None }
+        Self {
+            name,
+            description,
+            kind,
+            example: "",
+            filterable: false,
+            sortable: false,
+            sorted_within: None,
+            lookup: None,
+            required: true,
+            sql: None,
+        }
     }
 
     pub const fn id(name: &'static str, description: &'static str) -> Self {
@@ -140,6 +167,17 @@ impl Column {
         Self { sortable: true, ..self }
     }
 
+    /// For a filter whose rows can all be at the far end of the order, as those of a cheap asset are among values.
+    #[must_use]
+    pub const fn sortable_within(self, filter: &'static str) -> Self {
+        Self { sortable: true, sorted_within: Some(filter), ..self }
+    }
+
+    #[must_use]
+    pub const fn found_by(self, lookup: Lookup) -> Self {
+        Self { lookup: Some(lookup), ..self }
+    }
+
     #[must_use]
     pub const fn optional(self) -> Self {
         Self { required: false, ..self }
@@ -153,6 +191,10 @@ impl Column {
     /// Whether the report's table stores the column. Others are computed, or read from another report.
     pub const fn is_stored(&self) -> bool {
         self.sql.is_none() && !matches!(self.kind, Kind::Rows(_))
+    }
+
+    pub(crate) const fn has_days(&self) -> bool {
+        matches!(self.lookup, Some(Lookup::Days))
     }
 
     /// The SQL expression by which rows are sorted, of the column or of a value that is compared with it.

@@ -58,7 +58,7 @@ mod totals;
 mod view;
 
 pub use changes::{Change, Changes};
-pub use column::{Column, Kind};
+pub use column::{Column, Kind, Lookup};
 pub use error::{Behind, FoldError, OpenError, QueryError, RunError};
 pub use read_model::Projections;
 pub use reader::ReadOnly;

@@ -1,7 +1,7 @@
 //! A report is a table that is computed from the log: its columns, and the function that updates its
 //! rows for each event.
 
-use crate::{Column, Kind, Row, error::FoldError};
+use crate::{Column, Kind, Row, error::FoldError, search};
 use rusqlite::{Connection, params_from_iter, types::Value as Cell};
 use serde_json::Value;
 use std::fmt::{Display, Write as _};
@@ -87,15 +87,33 @@ impl Report {
                 self.name, column.name
             );
         }
-        for column in stored().filter(|column| column.sortable) {
+        for column in stored().filter(|column| column.sortable || column.has_days()) {
             let key = column.sort_key(&format!("[{}]", column.name));
             let _ = writeln!(
                 sql,
                 "CREATE INDEX [{0}_sorted_by_{1}] ON [{0}] ({key}, row);",
                 self.name, column.name
             );
+            if let Some(filter) = column.sorted_within {
+                let _ = writeln!(
+                    sql,
+                    "CREATE INDEX [{0}_sorted_by_{1}_within] ON [{0}] ([{filter}], {key}, row);",
+                    self.name, column.name
+                );
+            }
         }
+        sql.extend(stored().map(|column| search::create_index(self.name, column)));
         sql
+    }
+
+    /// Says whether [`crate::Filter::search`] can find its rows.
+    pub fn is_searchable(&self) -> bool {
+        self.columns.iter().any(|column| column.lookup.is_some() && !column.has_days())
+    }
+
+    /// The column to which [`crate::Filter::since`] and [`crate::Filter::until`] apply.
+    pub fn days_column(&self) -> Option<&'static Column> {
+        self.columns.iter().find(|column| column.has_days())
     }
 
     pub fn column(&self, name: &str) -> Option<&'static Column> {
@@ -141,6 +159,11 @@ impl<'a> Rows<'a> {
     #[must_use]
     pub const fn of_report(&self, report: &'static Report) -> Self {
         Self { db: self.db, report, position: self.position }
+    }
+
+    /// For what a fold can't read row by row.
+    pub(crate) const fn db(&self) -> &'a Connection {
+        self.db
     }
 
     /// Adds a row. Optional columns can be left out.

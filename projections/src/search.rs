@@ -1,49 +1,173 @@
-//! Finds rows by an id, an address, a transaction's id or the beginning of a label.
+//! Finds rows by what people know of them: an id or its end, an address, a transaction's id, or any part of a name or
+//! of a reference. Each column's [`Lookup`] says what applies to it.
 
 use crate::{
-    ACCOUNTS, CLIENTS, DEPOSITS, FREEZES, Filter, KEYS, PROPOSALS, Report, Row, SIGNERS, TRANSFERS,
-    View, WALLETS, error::QueryError,
+    ACCOUNTS, CLIENTS, Column, DEPOSITS, FREEZES, Filter, KEYS, Lookup, PROPOSALS, Report, Row,
+    SIGNERS, TRANSFERS, View, WALLETS, error::QueryError,
 };
 use rusqlite::{params_from_iter, types::Value as Cell};
 use std::collections::BTreeSet;
 use strongroom_domain::ClientId;
 
-/// Reports whose rows are found by their own id.
-static BY_ID: [&Report; 9] =
-    [&TRANSFERS, &DEPOSITS, &PROPOSALS, &CLIENTS, &ACCOUNTS, &WALLETS, &KEYS, &SIGNERS, &FREEZES];
+/// The number of characters that pages show of an id.
+const SHORT_ID_LENGTH: usize = 8;
+/// The index of parts has each three characters that follow each other, so it can't find fewer.
+const MIN_PART_LENGTH: usize = 3;
+/// No label or reference is longer.
+const MAX_PART_LENGTH: usize = 200;
+
+/// Reports whose rows are found by their own id and their own texts. Those with names come first.
+static SEARCHED: [&Report; 9] =
+    [&CLIENTS, &WALLETS, &ACCOUNTS, &SIGNERS, &TRANSFERS, &DEPOSITS, &PROPOSALS, &KEYS, &FREEZES];
 
 /// Queries that return ids of a report's rows. `?1` is the text, and all texts that begin with it are below `?2`.
-/// Labels are compared by the expression that their index has (`Column::sort_key`), or SQLite would read the whole
-/// table.
-static BY_TEXT: [(&Report, &str); 9] = [
+static BY_TEXT: [(&Report, &str); 5] = [
     (&WALLETS, "SELECT wallet FROM addresses WHERE address = ?1"),
     (&ACCOUNTS, "SELECT account FROM addresses WHERE address = ?1 AND account IS NOT NULL"),
     (&TRANSFERS, "SELECT [transaction] FROM attempts WHERE transaction_id = ?1"),
     (&DEPOSITS, "SELECT deposit FROM deposits WHERE place >= ?1 AND place < ?2"),
-    (
-        &CLIENTS,
-        "SELECT client FROM clients
-         WHERE lower(ifnull(label, '')) >= lower(?1) AND lower(ifnull(label, '')) < lower(?2)",
-    ),
-    (
-        &ACCOUNTS,
-        "SELECT account FROM accounts
-         WHERE lower(ifnull(label, '')) >= lower(?1) AND lower(ifnull(label, '')) < lower(?2)",
-    ),
-    (
-        &WALLETS,
-        "SELECT wallet FROM wallets
-         WHERE lower(ifnull(label, '')) >= lower(?1) AND lower(ifnull(label, '')) < lower(?2)",
-    ),
-    (
-        &SIGNERS,
-        "SELECT signer FROM signers
-         WHERE lower(ifnull(label, '')) >= lower(?1) AND lower(ifnull(label, '')) < lower(?2)",
-    ),
     (&TRANSFERS, "SELECT [transaction] FROM transfers WHERE destination = ?1 ORDER BY row DESC"),
 ];
 
+/// Returns the SQL that creates the index for a column's lookup, if it needs one of its own.
+pub(crate) fn create_index(table: &str, column: &Column) -> String {
+    let name = column.name;
+    match column.lookup {
+        Some(Lookup::ShortId) => format!(
+            "CREATE INDEX [{table}_by_short_{name}] ON [{table}] (substr([{name}], -{SHORT_ID_LENGTH}));\n"
+        ),
+        // See https://sqlite.org/fts5.html, sections 4.3.4 (trigrams) and 4.4.1 (contentless tables).
+        Some(Lookup::Part) => {
+            let parts = format!("{table}_{name}_parts");
+            let add = format!(
+                "INSERT INTO {parts} (rowid, text) SELECT new.row, new.[{name}] WHERE new.[{name}] NOT NULL;"
+            );
+            let remove = format!(
+                "INSERT INTO {parts} ({parts}, rowid, text)
+                 SELECT 'delete', old.row, old.[{name}] WHERE old.[{name}] NOT NULL;"
+            );
+            format!(
+                "CREATE VIRTUAL TABLE {parts} USING fts5(text, content='', columnsize=0, tokenize='trigram');
+                 CREATE TRIGGER {parts}_add AFTER INSERT ON [{table}] BEGIN {add} END;
+                 CREATE TRIGGER {parts}_remove AFTER DELETE ON [{table}] BEGIN {remove} END;
+                 CREATE TRIGGER {parts}_change AFTER UPDATE OF [{name}] ON [{table}] BEGIN {remove} {add} END;\n"
+            )
+        }
+        Some(Lookup::Whole | Lookup::Through(_) | Lookup::Days) | None => String::new(),
+    }
+}
+
+/// One way in which a text can fit a report's rows.
+struct TextMatch {
+    /// The query that finds the numbers of these rows in an index.
+    query: String,
+    /// The condition that tests a single row.
+    condition: String,
+    /// The parameters of each of the two.
+    values: Vec<Cell>,
+}
+
+/// Returns all ways in which a text can fit a column.
+fn text_matches(report: &Report, column: &Column, text: &str) -> Vec<TextMatch> {
+    let table = report.name;
+    let name = column.name;
+    let by_condition = |condition: String, values: Vec<Cell>| TextMatch {
+        query: format!("SELECT row FROM [{table}] WHERE {condition}"),
+        condition,
+        values,
+    };
+    let cell = || Cell::Text(text.to_owned());
+    let length = text.chars().count();
+    match column.lookup {
+        // SQLite would end the text at a NUL, and nothing that is stored has one.
+        _ if text.is_empty() || text.contains('\0') => Vec::new(),
+        // The quotes keep the text from being read as operators of FTS5.
+        Some(Lookup::Part) if (MIN_PART_LENGTH..=MAX_PART_LENGTH).contains(&length) => {
+            vec![TextMatch {
+                query: format!(
+                    r#"SELECT rowid FROM {table}_{name}_parts
+                   WHERE text MATCH '"' || replace(?, '"', '""') || '"' ORDER BY rowid DESC"#
+                ),
+                condition: format!("instr(lower([{name}]), lower(?))"),
+                values: vec![cell()],
+            }]
+        }
+        // Labels are compared by the expression that their index has, or SQLite would read the whole table.
+        Some(Lookup::Part) if column.sortable => {
+            let key = column.sort_key(&format!("[{name}]"));
+            let end = Cell::Text(format!("{text}{}", char::MAX));
+            vec![by_condition(format!("{key} >= lower(?) AND {key} < lower(?)"), vec![cell(), end])]
+        }
+        Some(Lookup::ShortId) => {
+            let id = Cell::Text(text.trim_start_matches(['…', '.']).to_ascii_lowercase());
+            let condition = format!(
+                "substr([{name}], -{SHORT_ID_LENGTH}) = substr(?, -{SHORT_ID_LENGTH}) AND instr([{name}], ?)"
+            );
+            vec![by_condition(condition, vec![id.clone(), id])]
+        }
+        Some(Lookup::Whole) => vec![by_condition(format!("[{name}] = ?"), vec![cell()])],
+        Some(Lookup::Through(other)) => {
+            let keys = format!("SELECT [{name}] FROM [{}]", other.name);
+            let inner_matches =
+                other.columns.iter().flat_map(|inner| text_matches(other, inner, text));
+            let through = |inner: TextMatch| {
+                by_condition(
+                    format!("[{name}] IN ({keys} WHERE row IN ({}))", inner.query),
+                    inner.values,
+                )
+            };
+            inner_matches.map(through).collect()
+        }
+        Some(Lookup::Part | Lookup::Days) | None => Vec::new(),
+    }
+}
+
+/// Conditions that a query gets besides those of its filter's cells.
+#[derive(Default)]
+pub(crate) struct Narrowing {
+    pub(crate) sql: String,
+    pub(crate) values: Vec<Cell>,
+    /// They allow so few rows that SQLite should read these by their numbers, and use no index.
+    pub(crate) is_few: bool,
+}
+
 impl View<'_> {
+    /// Returns the condition for rows that one of the texts fits. Fewer than `max_rows` are listed by their numbers. If
+    /// there are more, SQLite fills a page sooner by testing the rows in the page's order.
+    pub(crate) fn narrow_to_texts(
+        &self,
+        report: &Report,
+        texts: &[String],
+        max_rows: usize,
+    ) -> Result<Narrowing, QueryError> {
+        let mut matches = Vec::new();
+        for text in texts {
+            matches.extend(
+                report.columns.iter().flat_map(|column| text_matches(report, column, text)),
+            );
+        }
+        let mut numbers: Vec<i64> = Vec::new();
+        for TextMatch { query, values, .. } in &matches {
+            let left = max_rows.saturating_sub(numbers.len());
+            let limit = Cell::Integer(i64::try_from(left).unwrap_or(i64::MAX));
+            let mut statement = self.db().prepare_cached(&format!("{query} LIMIT ?"))?;
+            let mut rows = statement.query(params_from_iter(values.iter().chain([&limit])))?;
+            while let Some(row) = rows.next()? {
+                numbers.push(row.get(0)?);
+            }
+        }
+        if numbers.len() < max_rows {
+            let sql = " AND row IN (SELECT value FROM json_each(?))".to_owned();
+            let values = vec![Cell::Text(serde_json::Value::from(numbers).to_string())];
+            return Ok(Narrowing { sql, values, is_few: true });
+        }
+        let conditions: Vec<_> = matches.iter().map(|way| way.condition.as_str()).collect();
+        // The plus keeps SQLite from collecting all these rows in their indexes first.
+        let sql = format!(" AND +({})", conditions.join(" OR "));
+        let values = matches.into_iter().flat_map(|way| way.values).collect();
+        Ok(Narrowing { sql, values, is_few: false })
+    }
+
     /// Finds at most `limit` rows, each with its report. With `clients`, only rows of these.
     pub fn search(
         &self,
@@ -52,9 +176,10 @@ impl View<'_> {
         limit: usize,
     ) -> Result<Vec<(&'static Report, Row)>, QueryError> {
         let mut ids: Vec<(&'static Report, String)> = Vec::new();
-        if text.parse::<ClientId>().is_ok() {
-            ids.extend(BY_ID.map(|report| (report, text.to_owned())));
-        } else if !text.is_empty() {
+        for report in SEARCHED {
+            ids.extend(self.own_ids(report, text, limit)?.into_iter().map(|id| (report, id)));
+        }
+        if !text.is_empty() {
             for (report, sql) in BY_TEXT {
                 ids.extend(self.ids(sql, text, limit)?.into_iter().map(|id| (report, id)));
             }
@@ -72,6 +197,33 @@ impl View<'_> {
         Ok(results)
     }
 
+    /// Finds the ids of rows by their own id or texts, without what they have of other things.
+    fn own_ids(
+        &self,
+        report: &Report,
+        text: &str,
+        limit: usize,
+    ) -> Result<Vec<String>, QueryError> {
+        let table = report.name;
+        let key = report.key.first().copied().unwrap_or_default();
+        let is_own =
+            |column: &&Column| column.name == key || matches!(column.lookup, Some(Lookup::Part));
+        let columns = report.columns.iter().filter(is_own);
+        let mut ids = Vec::new();
+        for TextMatch { query, values, .. } in
+            columns.flat_map(|column| text_matches(report, column, text))
+        {
+            let sql = format!(
+                "SELECT [{key}] FROM [{table}] WHERE row IN ({query} LIMIT {limit}) ORDER BY row DESC"
+            );
+            let mut statement = self.db().prepare_cached(&sql)?;
+            for id in statement.query_map(params_from_iter(values), |row| row.get(0))? {
+                ids.push(id?);
+            }
+        }
+        Ok(ids)
+    }
+
     fn ids(&self, sql: &str, text: &str, limit: usize) -> Result<Vec<String>, QueryError> {
         let sql = format!("{sql} LIMIT {limit}");
         let mut statement = self.db().prepare_cached(&sql)?;
@@ -86,20 +238,52 @@ impl View<'_> {
 
 #[cfg(test)]
 mod tests {
-    use super::{BY_TEXT, params_from_iter};
-    use crate::schema;
+    use super::*;
+    use crate::{REPORTS, schema};
 
     #[test]
     fn a_search_reads_no_whole_table() {
         let db = schema::temporary().unwrap();
-        for (_, sql) in BY_TEXT {
+        let mut queries: Vec<_> = BY_TEXT.map(|(_, sql)| sql.to_owned()).into();
+        for report in REPORTS {
+            for column in report.columns {
+                let matches = ["x", "xyz"].map(|text| text_matches(report, column, text));
+                queries.extend(matches.into_iter().flatten().map(|way| way.query));
+            }
+        }
+        for sql in queries {
             let mut statement = db.prepare(&format!("EXPLAIN QUERY PLAN {sql}")).unwrap();
             let values = vec!["x"; statement.parameter_count()];
             let steps = statement
                 .query_map(params_from_iter(values), |step| step.get::<_, String>("detail"));
             for step in steps.unwrap().map(Result::unwrap) {
-                assert!(!step.contains("SCAN"), "{sql}: {step}");
+                // SQLite also calls a lookup in the index of parts a scan, and marks it with `M`.
+                assert!(!step.contains("SCAN") || step.contains(":M"), "{sql}: {step}");
             }
+        }
+    }
+
+    #[test]
+    fn any_part_of_the_current_name_finds_a_client() {
+        let db = schema::temporary().unwrap();
+        db.execute_batch(
+            "INSERT INTO clients (position, client, label, created_at)
+             VALUES (1, '00000000-0000-4000-8000-00000a7f3c21', 'Former', ''), (2, 'b', 'Other', '');
+             UPDATE clients SET label = 'Müller & Söhne' WHERE position = 1",
+        )
+        .unwrap();
+        let view = View::new(&db);
+        let count = |text: &str, max_rows: usize| {
+            let narrowing = view.narrow_to_texts(&CLIENTS, &[text.to_owned()], max_rows).unwrap();
+            let condition = format!(" WHERE TRUE{}", narrowing.sql);
+            view.select(&CLIENTS, &condition, narrowing.values).unwrap().len()
+        };
+        for text in ["LLER &", "mü", "…0A7F3C21"] {
+            assert_eq!([count(text, 10), count(text, 1)], [1, 1], "{text}");
+        }
+        assert_eq!(view.search("SÖHNE", None, 10).unwrap().len(), 1);
+        for text in ["Former", "%", "\" OR \"Other", "abc\0", ""] {
+            assert_eq!(count(text, 10), 0, "{text}");
         }
     }
 }

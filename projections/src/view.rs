@@ -3,11 +3,15 @@
 //! Reports can have millions of rows, and callers choose filters and order. So where SQLite could choose an index with
 //! which it reads too many rows, the query of a page names a better one, and it is refused after too many steps.
 
-use crate::{Kind, Owner, Report, Row, apply, error::QueryError, report::stored_number};
-use rusqlite::{Connection, ErrorCode, params_from_iter, types::Value as Cell};
+use crate::{
+    Kind, Owner, Report, Row, apply, error::QueryError, report::stored_number, search::Narrowing,
+};
+use rusqlite::{
+    Connection, ErrorCode, OptionalExtension as _, params_from_iter, types::Value as Cell,
+};
 use serde_json::Value;
 use std::{collections::BTreeSet, fmt::Display, fmt::Write as _};
-use strongroom_domain::{ClientId, Head};
+use strongroom_domain::{ClientId, Date, Head};
 
 /// The most rows that a page has. Longer lists take several pages.
 pub const PAGE_LIMIT: u32 = 500;
@@ -72,6 +76,12 @@ pub struct Filter {
     pub cells: Vec<(&'static str, Value)>,
     /// Only rows of these clients. `None`: all rows.
     pub clients: Option<BTreeSet<ClientId>>,
+    /// The spellings of a text that a page's rows must fit, as the columns' [`crate::Lookup`] says. Empty: all rows.
+    pub search: Vec<String>,
+    /// The first day on which a page's rows were created.
+    pub since: Option<Date>,
+    /// The last such day.
+    pub until: Option<Date>,
     /// `None`: in the order in which the rows were created.
     pub sort: Option<Sort>,
 }
@@ -128,7 +138,10 @@ impl<'a> View<'a> {
         page: Page,
     ) -> Result<(Vec<Row>, Option<u64>), QueryError> {
         let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
-        let index = self.index(report, filter)?;
+        let narrowing =
+            self.with_step_limit(MAX_THOUSAND_STEPS, || self.narrowing(report, filter, page))?;
+        let index =
+            if narrowing.is_few { " NOT INDEXED".to_owned() } else { self.index(report, filter)? };
         // One extra row shows whether there is another page.
         let limit = usize::try_from(page.and_one_more().limit).unwrap_or(usize::MAX);
         let mut rows = Vec::new();
@@ -139,7 +152,8 @@ impl<'a> View<'a> {
             }
             let mut condition = index.clone();
             let mut values = add_conditions(report, filter, &mut condition)?;
-            values.extend(part_values);
+            condition.push_str(&narrowing.sql);
+            values.extend(narrowing.values.iter().cloned().chain(part_values));
             // Writing to a String doesn't fail.
             let _ = write!(condition, "{part} LIMIT {left}");
             rows.extend(
@@ -150,6 +164,63 @@ impl<'a> View<'a> {
         }
         let next = page.cut(&mut rows, |(number, _)| *number);
         Ok((rows.into_iter().map(|(_, row)| row).collect(), next))
+    }
+
+    /// Returns the conditions for a filter's search and its days.
+    fn narrowing(
+        &self,
+        report: &Report,
+        filter: &Filter,
+        page: Page,
+    ) -> Result<Narrowing, QueryError> {
+        let mut narrowing = Narrowing::default();
+        if !filter.search.is_empty() {
+            let max_rows = usize::try_from(MAX_SORTED_ROWS).unwrap_or(usize::MAX);
+            narrowing = self.narrow_to_texts(report, &filter.search, max_rows)?;
+        }
+        if filter.since.is_none() && filter.until.is_none() {
+            return Ok(narrowing);
+        }
+        let (mut start, mut end) = self.rows_of_days(report, filter.since, filter.until)?;
+        // SQLite uses only one bound on each side to search an index, so it must not matter which.
+        match page.after {
+            _ if filter.sort.is_some() => {
+                narrowing.is_few |= stored_number(end.saturating_sub(start)) < MAX_SORTED_ROWS;
+            }
+            Some(after) if page.newest_first => end = end.min(after.saturating_sub(1)),
+            Some(after) => start = start.max(after),
+            None => {}
+        }
+        narrowing.sql.push_str(" AND row > ? AND row <= ?");
+        narrowing.values.extend([start, end].map(|number| Cell::Integer(stored_number(number))));
+        Ok(narrowing)
+    }
+
+    /// Returns the numbers of the last row before these days, and of the last row up to their end. The log's times never
+    /// go back, so days are a range of rows.
+    pub(crate) fn rows_of_days(
+        &self,
+        report: &Report,
+        first_day: Option<Date>,
+        last_day: Option<Date>,
+    ) -> Result<(u64, u64), QueryError> {
+        let table = report.name;
+        let undated = || QueryError::Filter(format!("{table} can't be filtered by days"));
+        let column = report.days_column().ok_or_else(undated)?.name;
+        let mut query = self.db.prepare_cached(&format!(
+            "SELECT row FROM [{table}] INDEXED BY [{table}_sorted_by_{column}]
+             WHERE [{column}] < ? ORDER BY [{column}] DESC, row DESC LIMIT 1"
+        ))?;
+        let mut last_row_before = |time: String| {
+            let number = query.query_row([time], |row| row.get::<_, i64>(0)).optional()?;
+            Ok::<_, QueryError>(number.unwrap_or_default().unsigned_abs())
+        };
+        // A time begins with its day. So the day alone sorts before all its times, and its hour 24 after them. The
+        // empty text sorts before every time, and a letter after it.
+        let start = last_row_before(first_day.map_or_else(String::new, |day| day.to_string()))?;
+        let end =
+            last_row_before(last_day.map_or_else(|| "Z".to_owned(), |day| format!("{day}T24")))?;
+        Ok((start, end))
     }
 
     /// Runs a query, and refuses it after too many steps. If two filters each fit many rows, but hardly any fit
@@ -189,7 +260,10 @@ impl<'a> View<'a> {
             return Ok(format!(" INDEXED BY [{}_by_{column}]", report.name));
         }
         Ok(filter.sort.as_ref().map_or_else(String::new, |sort| {
-            format!(" INDEXED BY [{}_sorted_by_{}]", report.name, sort.column)
+            let within = report.column(sort.column).and_then(|column| column.sorted_within);
+            let is_within = filter.cells.iter().any(|(name, _)| Some(*name) == within);
+            let suffix = if is_within { "_within" } else { "" };
+            format!(" INDEXED BY [{}_sorted_by_{}{suffix}]", report.name, sort.column)
         }))
     }
 
@@ -432,7 +506,7 @@ fn add_conditions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Column, REFUSALS, REPORTS, TRANSFERS, schema};
+    use crate::{Column, DEPOSITS, REFUSALS, REPORTS, TRANSFERS, schema};
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.
@@ -571,9 +645,23 @@ mod tests {
         );
         assert_eq!(db.execute(&sql, [MAX_SORTED_ROWS]).unwrap(), 19_999);
         let cells = ["client", "state"].map(|name| (name, value(TRANSFERS.column(name).unwrap())));
-        let filter = Filter { cells: cells.into(), ..Filter::default() }.sorted_by("amount", None);
+        let filter = Filter { cells: cells.into(), ..Filter::default() }.sorted_by("value", None);
         let (rows, _) = View::new(&db).page(&TRANSFERS, &filter, Page::newest(100)).unwrap();
         assert_eq!(rows.len(), 100);
+    }
+
+    #[test]
+    fn rows_without_a_value_come_after_the_lowest() {
+        let db = schema::temporary().unwrap();
+        for (position, value) in (1..).zip([Some("9"), None, Some("100"), Some("0"), None]) {
+            let sql = "INSERT INTO deposits (position, deposit, value, seen_at, wallet, account, address, asset,
+                         amount, origin, place, block_height, block_hash, state, changed_at)
+                       VALUES (?1, ?1, ?2, '', '', '', '', '', '', '', '', 0, '', '', '')";
+            db.execute(sql, (position, value)).unwrap();
+        }
+        let filter = Filter::default().sorted_by("value", None);
+        let (rows, _) = View::new(&db).page(&DEPOSITS, &filter, Page::newest(9)).unwrap();
+        assert_eq!(rows.iter().map(Row::position).collect::<Vec<_>>(), [3, 1, 4, 5, 2]);
     }
 
     #[test]

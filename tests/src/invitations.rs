@@ -1,5 +1,5 @@
-//! Invites people, who sign in for the first time with a link. The quick start ends with two such
-//! links, and lets others do their part: they agree to new approval keys, and mine.
+//! Invites people, who sign in for the first time with a link. The quick start ends with such
+//! links, and lets others do their part: they agree to what newcomers propose, and mine.
 
 #![allow(
     clippy::expect_used,
@@ -77,18 +77,16 @@ impl Desk {
         self.invite_to_both(person).custody
     }
 
-    /// Two others agree to each approval key that somebody has proposed for themselves. Returns the
+    /// Two others agree to each approval key that a person or the compliance server has proposed. Returns the
     /// first error.
     pub fn agree_to_keys(&self) -> Result<(), String> {
         let proposals = self.initiator().try_get("/approvals?kind=people");
         let proposals = proposals.map_err(|error| error.to_string())?;
         for proposal in proposals.body["items"].as_array().into_iter().flatten() {
-            let maker = &proposal["maker"];
-            if proposal["subject"]["people"]["add-key"]["person"] != *maker {
+            let Some(owner) = proposal["subject"]["people"]["add-key"]["person"].as_str() else {
                 continue;
-            }
-            let others =
-                self.institution.approvers.iter().filter(|approver| *maker != approver.id.as_str());
+            };
+            let others = self.institution.approvers.iter().filter(|approver| owner != approver.id);
             // After an error, the first of them may have answered already.
             let answers = proposal["answers"].as_array().map_or(0, Vec::len);
             for other in others.take(2).skip(answers) {
@@ -97,11 +95,56 @@ impl Desk {
         }
         Ok(())
     }
+
+    /// The first approver signs each decision about a payment that one compliance officer has signed. Returns the first
+    /// error.
+    fn second_decisions(&self) -> Result<(), String> {
+        let colleague = &self.institution.approvers[0];
+        for kind in ["clearance", "withhold"] {
+            let proposals = self.initiator().try_get(&format!("/approvals?kind={kind}"));
+            let proposals = proposals.map_err(|error| error.to_string())?;
+            for proposal in proposals.body["items"].as_array().into_iter().flatten() {
+                let Some([first]) = proposal["answers"].as_array().map(Vec::as_slice) else {
+                    continue;
+                };
+                if first["answer"] == "approve" && first["approver"] != colleague.id.as_str() {
+                    self.approve_as(colleague, &text(proposal, "proposal"))?;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// The first two approvers agree to whatever the third has proposed, who is the quick start's newcomer. Returns the
+    /// first error, after trying every proposal.
+    fn agree_with_newcomer(&self) -> Result<(), String> {
+        let approvers = &self.institution.approvers;
+        let proposals = self.initiator().try_get("/approvals");
+        let proposals = proposals.map_err(|error| error.to_string())?;
+        let mut outcome = Ok(());
+        for proposal in proposals.body["items"].as_array().into_iter().flatten() {
+            if proposal["maker"] != approvers[2].id.as_str() {
+                continue;
+            }
+            for colleague in &approvers[..2] {
+                let id = colleague.id.as_str();
+                let mut group = proposal["group"].as_array().into_iter().flatten();
+                let mut answers = proposal["answers"].as_array().into_iter().flatten();
+                if group.any(|member| member == id)
+                    && answers.all(|answer| answer["approver"] != id)
+                {
+                    let approval = self.approve_as(colleague, &text(proposal, "proposal"));
+                    outcome = outcome.and(approval.map(drop));
+                }
+            }
+        }
+        outcome
+    }
 }
 
 impl Deployment {
-    /// Invites a viewer, and an approver whose approval this payment still needs. Checks that the
-    /// server accepts both invitations, without using them.
+    /// Invites a viewer, and an approver whose approval this payment still needs. The approver can also request and
+    /// freeze. Checks that the server accepts both invitations, without using them.
     pub fn invite_newcomers(&self, payment: &Payment) -> Newcomers {
         let desk = &self.desk;
         let viewer = desk.invitation();
@@ -117,8 +160,13 @@ impl Deployment {
         let most = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
         let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "most": most}});
         desk.add_rule("client-a-day", &limit);
-        let (transfer, proposal) = desk.ask(payment);
         let approvers = &desk.institution.approvers;
+        let rights = json!({
+            "person": approvers[2].id, "roles": ["initiator", "approver", "officer"],
+            "groups": ["approvers"],
+        });
+        desk.change_people(&json!({ "change-rights": rights }));
+        let (transfer, proposal) = desk.ask(payment);
         desk.approve_as(&approvers[0], &proposal).unwrap_or_else(|error| panic!("{error}"));
         let approver = desk.invite(&approvers[2].id);
 
@@ -151,17 +199,19 @@ impl Deployment {
         std::fs::remove_file(&file).expect("a removed file");
     }
 
-    /// Does what others do while somebody tries the pages: approvers agree to new approval keys, and
-    /// withdrawals get into blocks. Returns the first error.
+    /// Does what others do while somebody tries the pages: approvers agree to new approval keys, to decisions of
+    /// compliance and to the invited approver's proposals, and withdrawals get into blocks. Returns the first error.
     pub fn attend(&self) -> Result<(), String> {
         self.desk.agree_to_keys()?;
+        self.desk.second_decisions()?;
         let sent = self.desk.initiator().try_get("/transactions?state=broadcast");
         let sent = sent.map_err(|error| error.to_string())?;
         for transfer in sent.body["items"].as_array().into_iter().flatten() {
             let asset: Asset = text(transfer, "asset").parse().expect("an asset");
             self.networks.mine(asset.network(), 1);
         }
-        Ok(())
+        // This is last, so that a proposal which nobody can approve doesn't stop the blocks.
+        self.desk.agree_with_newcomer()
     }
 }
 

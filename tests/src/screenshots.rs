@@ -1,4 +1,5 @@
-//! Takes the screenshots for the documents, as an approver whom the quick start has invited.
+//! Takes the screenshots for the documents, as the approver and the compliance officer whom the quick start has
+//! invited.
 
 #![allow(
     clippy::expect_used,
@@ -7,7 +8,11 @@
     reason = "a failed step ends the program"
 )]
 
-use std::path::Path;
+use std::{
+    path::Path,
+    thread::sleep,
+    time::{Duration, Instant},
+};
 
 use serde_json::Value;
 
@@ -18,7 +23,7 @@ use crate::{
     journey::TIMEOUT,
 };
 
-const LIGHT: Window = Window { width: 1100, height: 800, dark: false };
+const LIGHT: Window = Window::DESK;
 const DARK: Window = Window { dark: true, ..LIGHT };
 const PHONE: Window = Window { width: 390, height: 844, dark: false };
 
@@ -26,15 +31,21 @@ const PHONE: Window = Window { width: 390, height: 844, dark: false };
 const SCREENSHOTS: &[(&str, &str, Window)] = &[
     ("overview-light", "/", LIGHT),
     ("overview-dark", "/", DARK),
+    ("withdrawals", "/withdrawals", LIGHT),
     ("security-light", "/security", LIGHT),
     ("compliance-light", "/compliance", LIGHT),
     ("approval-phone", "/approvals/{proposal}", PHONE),
 ];
 
 impl Deployment {
-    /// Accepts the approver's invitation, and replaces the files in `folder`.
-    pub fn take_screenshots(&self, newcomers: &Newcomers, folder: &Path) {
+    /// Accepts the invitations of the approver and of the compliance officer, and replaces the files in `folder`.
+    pub fn take_screenshots(&self, newcomers: &Newcomers, officer_link: &str, folder: &Path) {
         std::fs::create_dir_all(folder).expect("a folder");
+        self.picture_custody(newcomers, folder);
+        self.picture_decision(officer_link, folder);
+    }
+
+    fn picture_custody(&self, newcomers: &Newcomers, folder: &Path) {
         let browser = Browser::open(LIGHT);
         let _authenticator = browser.authenticator();
         browser.enrol(&newcomers.approver, "newcomer");
@@ -49,5 +60,27 @@ impl Deployment {
             browser.goto(&self.server.page(&path));
             std::fs::write(folder.join(format!("{name}.png")), browser.picture()).expect("a file");
         }
+    }
+
+    /// Shows the held deposit to an officer who has a key, so that the page doesn't ask for one.
+    fn picture_decision(&self, officer_link: &str, folder: &Path) {
+        let (pages, _) = officer_link.split_once("/enrol").expect("an invitation's link");
+        let browser = Browser::open(LIGHT);
+        let _authenticator = browser.authenticator();
+        browser.enrol(officer_link, "officer");
+        let keys_page = format!("{pages}/passkey");
+        browser.goto(&keys_page);
+        browser.create_approval_key();
+        self.desk.agree_to_keys().expect("an approved key");
+        let began = Instant::now();
+        while browser.await_text("h1", "You have").contains("no key") {
+            assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
+            sleep(Duration::from_millis(200));
+            browser.goto(&keys_page);
+        }
+        browser.goto(&format!("{pages}/reviews"));
+        browser.await_shown("main tbody a").click();
+        browser.await_text("#decision", "Your decision");
+        std::fs::write(folder.join("compliance-decision.png"), browser.picture()).expect("a file");
     }
 }

@@ -196,6 +196,7 @@ const API_MODULES: &[&str] = &[
     "slots",
     "caller",
     "failure",
+    "mail",
     "alarms",
     "controls",
     "webhooks",
@@ -279,7 +280,7 @@ const MAX_VAGUE_VARIABLES: usize = 5;
 const MAX_TUPLE_PARAMETERS: usize = 4;
 
 /// The number of names that three or more types may still have.
-const MAX_REPEATED_TYPE_NAMES: usize = 149;
+const MAX_REPEATED_TYPE_NAMES: usize = 141;
 
 /// The number of tests whose names may still be longer than [`MAX_NAME_LENGTH`].
 const MAX_LONG_NAMES: usize = 0;

@@ -3,30 +3,33 @@
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_domain::{
-    Bytes, Command, PersonId, ProposalId, Refusal,
+    Bytes, Command, PersonId, ProposalId, Refusal, Rule, State,
     approval_key::{ApprovalKey, Evidence},
     can_answer,
-    charter::Role,
+    charter::{PeopleChange, Person, Role},
     policy::Policy,
-    statement::Answer,
+    proposal::{Proposal, Subject},
+    statement::{Answer, SignedAnswer},
 };
 use strongroom_projections::{Filter, PROPOSALS, Page, Row};
 use utoipa::{IntoParams, ToSchema};
 
 use super::{
-    Application, Call, Caller, Failure, Operation, answered,
+    Application, Call, Caller, Failure, IdempotentRequest, Operation, answered,
     operation::{get, get_with_query, post, post_without_body},
     proposals::{MAX_POLICY_BYTES, canonicalise},
     views,
 };
 use crate::{
+    access::People,
     authorisation::{Load, NAME_READERS, Permission},
+    caller::Credential,
     names::{self, Names},
 };
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    [about_proposals(), about_people(), about_policies()].concat()
+    [about_proposals(), for_compliance_officers(), about_people(), about_policies()].concat()
 }
 
 fn about_proposals() -> Vec<Operation> {
@@ -71,6 +74,27 @@ fn about_proposals() -> Vec<Operation> {
     ]
 }
 
+/// What the compliance server passes on, because compliance officers sign in only there.
+fn for_compliance_officers() -> Vec<Operation> {
+    vec![
+        post("relay-answer", "/api/v1/approvals/{proposal}/relay", Application::relay_answer)
+            .says(
+                "Records an answer that a compliance officer has signed at the compliance server.",
+                "Only the compliance server can send it, and only about clearing or withholding a \
+                 payment. It can't sign for an officer.",
+            )
+            .roles(&[Role::Compliance])
+            .answers(200, "The answer is recorded."),
+        post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)
+            .says(
+                "Proposes a passkey that a compliance officer has created at the compliance server.",
+                "Only the compliance server can send it. The quorum for people decides.",
+            )
+            .roles(&[Role::Compliance])
+            .answers(202, "People can approve it now."),
+    ]
+}
+
 fn about_people() -> Vec<Operation> {
     vec![
         get("read-me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
@@ -87,6 +111,7 @@ fn about_people() -> Vec<Operation> {
             "",
         )
         .roles(NAME_READERS)
+        .pages(&["/people", "/people/{id}"])
         .answers(200, "Everybody."),
     ]
 }
@@ -165,6 +190,68 @@ impl AnswerApproval {
     }
 }
 
+/// The answer of a compliance officer, signed with their own passkey.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RelayAnswer {
+    /// The officer who has signed.
+    #[schema(value_type = uuid::Uuid)]
+    person: PersonId,
+    /// What the officer answers: `approve` or `decline`.
+    #[schema(value_type = String, example = "approve")]
+    answer: Answer,
+    /// The passkey's public key, in hex. The charter must contain it.
+    #[schema(value_type = String)]
+    key: Bytes,
+    /// The answer of the passkey.
+    #[schema(value_type = views::ApprovalEvidence)]
+    evidence: Evidence,
+}
+
+/// A compliance officer's new passkey for approvals.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RelayPasskey {
+    /// The officer who has created it.
+    #[schema(value_type = uuid::Uuid)]
+    person: PersonId,
+    /// The passkey's public key, in hex.
+    #[schema(value_type = String)]
+    key: Bytes,
+    /// The id by which the device finds the passkey, in hex.
+    #[schema(value_type = String, example = "5c1f09be7a4d4e21")]
+    credential: Bytes,
+    /// The host of the compliance server's pages.
+    #[schema(example = "officers.bank.example")]
+    rp_id: String,
+    /// The origin of these pages.
+    #[schema(example = "https://officers.bank.example")]
+    origin: String,
+}
+
+/// Refuses what the compliance server may not pass on. If it is stolen, it can make an officer's passkey sign any text.
+/// So such a signature must not approve a payment, a policy or a change of people.
+fn check_relayed(
+    state: &State,
+    sender: PersonId,
+    officer: PersonId,
+    proposal: ProposalId,
+) -> Result<(), Refusal> {
+    let charter = state.charter.in_force()?;
+    let answers = state.proposals.get(&proposal).and_then(Proposal::answers);
+    // The rules refuse an answer to a closed proposal, unless it is a repetition.
+    let is_about_other = answers.is_some_and(|answers| {
+        !matches!(answers.opened.subject, Subject::Clearance(_) | Subject::Withhold(_))
+    });
+    let is_unknown = !state.proposals.contains_key(&proposal);
+    if !charter.machines.contains_key(&sender) || is_about_other || is_unknown {
+        let reason = "only the compliance server passes answers on, and only about clearing or \
+                      withholding a payment";
+        return Err(Refusal::new(Rule::RoleMissing, reason));
+    }
+    charter.may(officer, &[Role::Compliance])
+}
+
 pub(crate) const fn word(answer: Answer) -> &'static str {
     match answer {
         Answer::Approve => "approve",
@@ -228,13 +315,63 @@ impl Application {
         let Call { caller, request, once, .. } = call;
         let AnswerApproval { answer, key, signature, evidence } = request;
         let evidence = AnswerApproval::proof(signature, evidence)?;
-        let approver = caller.person;
+        self.refuse_foreign_passkey(&caller, &key)?;
+        let signed = SignedAnswer { answer, approver: caller.person, key, evidence };
+        self.record_answer(&caller, once, proposal, signed).await
+    }
+
+    /// A stolen compliance server can make a passkey of its own pages sign any text. So such a key counts only through
+    /// [`Self::relay_answer`], which limits what it can answer.
+    fn refuse_foreign_passkey(&self, caller: &Caller, key: &Bytes) -> Result<(), Refusal> {
+        let keys = self.approval_keys(caller);
+        match keys.iter().find(|approval_key| approval_key.public() == key) {
+            Some(ApprovalKey::WebAuthn { origin, .. }) if *origin != self.0.parts.origin => {
+                let reason =
+                    format!("this passkey is for {origin}: answer there, or use another key");
+                Err(Refusal::new(Rule::ApprovalKeyUnknown, reason))
+            }
+            _ => Ok(()),
+        }
+    }
+
+    async fn relay_answer(self, call: Call<RelayAnswer>) -> Result<views::Answered, Failure> {
+        let proposal: ProposalId = call.id()?;
+        let Call { caller, request, once, .. } = call;
+        let RelayAnswer { person, answer, key, evidence } = request;
+        self.bus().read(|state| check_relayed(state, caller.person, person, proposal))?;
+        let signed = SignedAnswer { answer, approver: person, key, evidence };
+        self.record_answer(&caller, once, proposal, signed).await
+    }
+
+    async fn relay_passkey(
+        self,
+        call: Call<RelayPasskey>,
+    ) -> Result<views::ProposalOpened, Failure> {
+        let RelayPasskey { person, key, credential, rp_id, origin } = call.request;
+        // Otherwise a person with the role compliance could propose keys without a step-up.
+        if !matches!(call.caller.via, Credential::Machine { .. }) {
+            let reason = "only the compliance server passes passkeys on";
+            return Err(Refusal::new(Rule::RoleMissing, reason).into());
+        }
+        let key = ApprovalKey::WebAuthn { key, credential, rp_id, origin };
+        let subject = Subject::People(PeopleChange::AddKey { person, key });
+        self.propose(&call.caller, call.once, subject, None).await
+    }
+
+    async fn record_answer(
+        &self,
+        caller: &Caller,
+        once: IdempotentRequest,
+        proposal: ProposalId,
+        signed: SignedAnswer,
+    ) -> Result<views::Answered, Failure> {
+        let SignedAnswer { answer, approver, key, evidence } = signed;
         let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
         let response = json!({
             "proposal": proposal, "approver": approver, "answer": word(answer),
             "quorum_reached": false, "rejected": false,
         });
-        let mut outcome = self.execute(&caller, once, command, response).await?;
+        let mut outcome = self.execute(caller, once, command, response).await?;
         let reached = outcome.has("proposal.quorum-reached");
         let rejected = outcome.has("proposal.rejected");
         if let Some(fields) = outcome.subject.as_object_mut() {
@@ -248,16 +385,27 @@ impl Application {
 impl Application {
     pub async fn people(&self) -> Result<views::People, Failure> {
         let names = self.names().await;
-        self.bus().read(|state| {
-            let charter = state.charter.in_force()?;
-            let people = charter.people.values().map(|person| views::PersonView {
+        let members: Vec<Person> = self.bus().read(|state| {
+            state.charter.in_force().map(|charter| charter.people.values().cloned().collect())
+        })?;
+        let stored = People(self.0.parts.state.clone());
+        let mut people = Vec::new();
+        for person in &members {
+            let credentials = stored.get(person.id).await?;
+            let used = &credentials.used_invitations;
+            people.push(views::PersonView {
                 name: names.get(&person.id).map(ToString::to_string),
+                invited: person.invitation.is_some_and(|hash| !used.contains(&hash)),
+                has_passkey: credentials.account.is_some(),
                 ..views::PersonView::from(person)
             });
+        }
+        self.bus().read(|state| {
+            let charter = state.charter.in_force()?;
             let machines = charter.machines.values().map(views::MachineView::from).collect();
             let cosignatures = charter.cosignatures_by_threshold().into_iter().map(Into::into);
             Ok::<_, Failure>(views::People {
-                people: people.collect(),
+                people,
                 machines,
                 witnessing: views::json(&charter.witnessing),
                 cosignatures: cosignatures.collect(),
@@ -336,7 +484,8 @@ impl Application {
         let keys = self.approval_keys(caller).into_iter();
         keys.filter_map(|key| match key {
             ApprovalKey::WebAuthn { key, credential, rp_id, origin } => {
-                Some(PasskeyToUse { key, credential, rp_id, origin })
+                let is_ours = origin == self.0.parts.origin;
+                is_ours.then_some(PasskeyToUse { key, credential, rp_id, origin })
             }
             ApprovalKey::Ed25519 { .. } | ApprovalKey::P256 { .. } => None,
         })

@@ -5,6 +5,7 @@ mod approvals;
 mod budget;
 mod clients;
 mod compliance;
+mod contacts;
 mod cosigners;
 mod details;
 mod freezes;
@@ -30,6 +31,7 @@ mod wallets;
 mod webhooks;
 
 pub use approvals::PasskeyToUse;
+pub use contacts::ContactView;
 pub use cosigners::MAX_PSBT_BYTES;
 pub use details::{
     Added, COSIGNERS, Detail, TRANSFER_WAITING, columns, key_column, transfer_streams,
@@ -39,9 +41,10 @@ pub use metrics::Metrics;
 pub use once::IdempotentRequest;
 pub(crate) use operation::read_json;
 pub use operation::{Call, Operation, RequestBytes};
-pub use proposals::{OpenProposal, proposal_kinds};
+pub use proposals::{OpenProposal, canonicalise, proposal_kinds};
 pub use reads::Paging;
 pub use search::LookFor;
+pub(crate) use search::as_written;
 pub use statements::AccountStatement;
 pub use transfers::RequestTransaction;
 
@@ -72,6 +75,7 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
         compliance::operations(),
+        contacts::operations(),
         cosigners::operations(),
         freezes::operations(),
         interruptions::operations(),
@@ -133,6 +137,8 @@ pub struct ApplicationParts {
     pub drill_every_s: u64,
     /// The file that `strongroom backup` writes when it has finished.
     pub last_backup: PathBuf,
+    /// The origin of the pages on which people approve.
+    pub origin: String,
 }
 
 impl Application {

@@ -168,7 +168,7 @@ impl Application {
 }
 
 /// Converts the policy's addresses and tokens to the form that the log uses.
-pub(super) fn canonicalise(policy: &mut Policy) -> Result<(), Failure> {
+pub fn canonicalise(policy: &mut Policy) -> Result<(), Failure> {
     for destination in &mut policy.destinations {
         let address = strongroom_chains::parse_listed_address(
             destination.network,

@@ -39,7 +39,8 @@ const MAX_RESULTS: usize = 20;
 #[serde(deny_unknown_fields)]
 #[into_params(parameter_in = Query)]
 pub struct LookFor {
-    /// An id, an address, the id of a transaction on a blockchain, or the beginning of a label.
+    /// An id or its last 8 characters, an address, the id of a transaction on a blockchain, or any part of a label or
+    /// of a reference.
     pub text: String,
 }
 
@@ -78,9 +79,9 @@ impl Application {
     fn destinations(&self, texts: &[String]) -> Vec<views::SearchResult> {
         let is_meant = |destination: &&Destination| {
             let label = destination.label.to_string().to_lowercase();
-            let starts = |text: &String| label.starts_with(&text.to_lowercase());
+            let is_part = |text: &String| label.contains(&text.to_lowercase());
             texts.iter().any(|text| {
-                !text.is_empty() && (starts(text) || destination.address.as_str() == text)
+                !text.is_empty() && (is_part(text) || destination.address.as_str() == text)
             })
         };
         self.bus().read(|state| {
@@ -99,7 +100,7 @@ impl Application {
 
 /// The ways in which the log could write it: addresses in their canonical spelling, and ids of transactions without
 /// `0x`.
-fn as_written(text: &str) -> Vec<String> {
+pub(crate) fn as_written(text: &str) -> Vec<String> {
     let hex = text.strip_prefix("0x").unwrap_or(text);
     let mut texts = vec![text.to_owned()];
     if hex.len() == 64 && hex.bytes().all(|byte| byte.is_ascii_hexdigit()) {

@@ -24,8 +24,8 @@ pub(super) fn operations() -> Vec<Operation> {
         .says(
             "Says how much of the policy's limits over time is used.",
             "A policy can limit how much is paid within a day, for example, from each wallet or \
-             for each client. Of limits for each client or destination, this returns only those \
-             with an open transfer.",
+             for each client. If more than 2,000 clients and destinations have recent transfers, \
+             some without an open transfer are left out.",
         )
         .list_of::<views::LimitUsed>()
         .answers(200, "All limits."),
@@ -43,7 +43,7 @@ struct ReadLimits {
 }
 
 impl Application {
-    /// Of limits for each client or destination, only those with an open transfer are returned, and `client`.
+    /// Returns the limits of the groups that `Usage::groups` lists, and those of `client`.
     pub fn limits_used(&self, client: Option<ClientId>) -> Result<Vec<views::LimitUsed>, Failure> {
         let now = self.bus().now();
         self.bus().read(|state| {

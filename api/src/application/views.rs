@@ -710,7 +710,7 @@ views! {
     PersonView from &Person as row {
         /// The person's id.
         person: String = row.id.to_string(),
-        /// The person's name, if `strongroom names` has stored one. The log has none.
+        /// The person's name, if one is stored. The log has none.
         name: Option<String> = None,
         /// What the person may do.
         roles: Vec<String> = row.roles.iter().map(|role| role.name().to_owned()).collect(),
@@ -721,6 +721,8 @@ views! {
         approval_keys: Json = json(&row.approval_keys),
         /// Whether the person was invited to sign in, and hasn't done so yet.
         invited: bool = row.invitation.is_some(),
+        /// Whether the person has created a passkey to sign in with.
+        has_passkey: bool = false,
         /// Whether it is a program, which decides only about transfers.
         program: bool = row.program,
     }

@@ -38,6 +38,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator])
             .of_one_client()
+            .pages(&["/clients/new"])
             .answers(201, "The account is open."),
         post("request-name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
             .says(

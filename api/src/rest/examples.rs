@@ -15,6 +15,8 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("AccountStatement.opening", "0"),
     ("AccountStatement.to", "2026-01-31"),
     ("AnswerApproval.key", PUBLIC_KEY),
+    ("RelayAnswer.key", PUBLIC_KEY),
+    ("RelayPasskey.key", PUBLIC_KEY),
     ("Alarm.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
     ("Comparison.subject", "litecoin-regtest"),
     ("ExcludedBy.transaction", TRANSACTION),
@@ -85,6 +87,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("descriptor", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/<0;1>/*))#0rzgsqxa"),
     ("detail", "the destination isn't on the allowlist"),
     ("dropped", r#"["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]"#),
+    ("email", "anna@example.com"),
     ("end_session.id", "0193a5b0-7d3e"),
     (
         "entry",

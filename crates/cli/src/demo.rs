@@ -13,7 +13,7 @@ pub(crate) struct Demo {
     /// Folder for all files. A new run empties it.
     #[arg(long, default_value = ".strongroom")]
     root: PathBuf,
-    /// Port of the server's pages and REST interface.
+    /// Port of the server's pages and REST interface. If it is taken, another one is used.
     #[arg(long, default_value_t = 3008)]
     port: u16,
     /// Also run the example of an exchange, and then stop everything.

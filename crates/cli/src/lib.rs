@@ -57,21 +57,22 @@ pub use report::{ReportCommand, ReportExport};
 pub use reserves::{ReservesCommand, ReservesExport};
 pub use token::{TokenCommand, TokenIssue};
 
-use std::{fs, path::PathBuf};
+use std::{collections::BTreeMap, fs, path::PathBuf};
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Parser, Subcommand};
+use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::{
     access::{Invitation, Program},
-    names::{self, Names},
+    names::{self, Contact, Contacts},
 };
 use strongroom_client::{
     Approve, DifferenceCommand, KeyCommand, LabelCommand, LightningCommand, PriceCommand,
     PsbtCommand, Say, SignerCommand, VisitCommand, WalletCommand, cant_read, wait_for,
 };
 use strongroom_compliance::{ComplianceCommand, ObserveCommand};
-use strongroom_domain::Refusal;
+use strongroom_domain::{PersonId, Refusal, policy::Label};
 use strongroom_secrets::{Existing, LogOutput, write_durably};
 use strongroom_store::OpenError;
 
@@ -95,7 +96,7 @@ enum Command {
     /// Create an invitation with which a person signs in for the first time. Prints its hash, which the
     /// charter or a proposal must contain.
     Invite(Invite),
-    /// Say what people are called on the server's pages. The log has only their ids.
+    /// Store people's names for the server's pages, and their e-mail addresses. The log has only their ids.
     Names(StoreNames),
     /// Approval keys of people, and changes of the signers that hold a custody key.
     #[command(subcommand)]
@@ -254,24 +255,45 @@ impl Invite {
 
 #[derive(Args)]
 pub struct StoreNames {
-    /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. It replaces all names, so whoever
-    /// isn't in it has none any more. Delete the file afterwards.
+    /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. A person keeps their e-mail address,
+    /// unless they have {"name": …, "email": …} there. Whoever isn't in the file loses both. Delete it afterwards.
     pub file: PathBuf,
     #[command(flatten)]
     pub config: ServerConfigFile,
+}
+
+/// A person in the file of `strongroom names`.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum NameOrContact {
+    Name(Label),
+    Contact(Contact),
 }
 
 impl StoreNames {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let unreadable = |reason| cant_read(&self.file, reason);
         let json = fs::read(&self.file).map_err(|error| unreadable(error.to_string()))?;
-        let people: Names = serde_json::from_slice(&json).map_err(|error| {
-            unreadable(format!("expected a JSON object with a name for each person's id: {error}"))
-        })?;
+        let people: BTreeMap<PersonId, NameOrContact> =
+            serde_json::from_slice(&json).map_err(|error| {
+                unreadable(format!(
+                    "expected a name, or `name` and `email`, for each person's id: {error}"
+                ))
+            })?;
         let config = self.config.read()?;
+        let replace = |contacts: &mut Contacts| {
+            contacts.retain(|person, _| people.contains_key(person));
+            for (person, entry) in &people {
+                let contact = contacts.entry(*person).or_default();
+                match entry {
+                    NameOrContact::Name(name) => contact.name = Some(name.clone()),
+                    NameOrContact::Contact(new_contact) => contact.clone_from(new_contact),
+                }
+            }
+        };
         wait_for(async {
             let state = log::server_state(&config).await?;
-            names::replace(&state, &people).await?;
+            names::change(&state, replace).await?;
             anyhow::Ok(())
         })?;
         say.json(&json!({ "names": people.len() }))

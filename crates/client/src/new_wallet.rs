@@ -8,8 +8,8 @@ use clap::Args;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    AccountId, Address, Asset, KeyId, Network, ProposalId, SignatureKind, SignerId, WalletId,
-    key::Protocol, policy::parse_amount,
+    AccountId, Address, Asset, KeyId, Network, ProposalId, SignerId, WalletId, key::Protocol,
+    policy::parse_amount,
 };
 use strongroom_secrets::{Existing, write_durably};
 
@@ -79,11 +79,7 @@ impl WalletNew {
         if policy.pointer(&format!("/policy/confirmations/{network}")).is_none() {
             bail!("the policy has no confirmations for {network}: propose one that has");
         }
-        let protocol = match network.signs() {
-            SignatureKind::Taproot => Protocol::FrostSecp256k1Tr,
-            SignatureKind::Ecdsa => Protocol::Dkls23Secp256k1,
-            SignatureKind::Ed25519 => Protocol::FrostEd25519,
-        };
+        let protocol = Protocol::in_shares(network.signs());
         let holders = if self.signers.is_empty() {
             default_holders(server).await?
         } else {

@@ -322,7 +322,7 @@ mod tests {
         let (store, ids, now) = store(folder.path());
         let law = "an order of the court".to_owned();
         let legal_hold = Hold { law: law.clone(), until: now.plus_seconds(1) };
-        let reason = json!({ "reason": "we know the payee", "by": OFFICER });
+        let reason = json!({ "reason": "we know the payee", "author": OFFICER });
         for record in [
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Hold, now, &legal_hold).unwrap(),
             Record::json(CLIENT.into(), Purpose::TravelRule, Kind::Reason, now, &reason).unwrap(),

@@ -356,8 +356,17 @@ impl Custody {
         Ok(Signed { signature, ..*unsigned })
     }
 
-    /// Sends a request. Returns once the entry is in the log here, so that the next step sees it.
+    /// Reads a report of the custody server. Nothing proves what it says.
+    pub(crate) async fn report(&self, path: &str) -> Result<Value, AskError> {
+        self.0.client.get(path).await
+    }
+
     async fn record(&self, path: &str, body: &Value) -> Result<(), StepError> {
+        self.submit(path, body).await.map(drop)
+    }
+
+    /// Sends a request. Returns the response once the entry is in the log here, so that the next step sees it.
+    pub(crate) async fn submit(&self, path: &str, body: &Value) -> Result<Value, StepError> {
         let before = self.read(|state| state.head.position.get());
         let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
         let response = response.map_err(|error| match error {
@@ -372,7 +381,7 @@ impl Custody {
             let reason = "the custody server doesn't show the entry that it should have added";
             return Err(StepError::Unavailable(reason.to_owned()));
         }
-        Ok(())
+        Ok(response)
     }
 }
 

@@ -70,7 +70,11 @@ pub(crate) fn rules(state: &State) -> Option<&ComplianceRules> {
 }
 
 /// Reads the file of a list that the log names.
-fn read_list_file(folder: &Path, list: &Label, sha256: Digest) -> Result<File, StoreError> {
+pub(crate) fn read_list_file(
+    folder: &Path,
+    list: &Label,
+    sha256: Digest,
+) -> Result<File, StoreError> {
     let failed = |error: &dyn ToString| {
         StoreError::Unavailable(format!("the list {list}: {}", error.to_string()))
     };

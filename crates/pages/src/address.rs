@@ -46,6 +46,8 @@ static SECTION_OPERATIONS: [(&str, &[&str]); 2] = [
             "import-visit",
             "end-sessions",
             "read-interruptions",
+            "read-freezes",
+            "read-refusals",
         ],
     ),
     (

@@ -1,34 +1,55 @@
 //! `/approvals`: open proposals, and a page for each with the text that is signed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+};
 
 use askama::Template;
 use serde_json::Value;
 use sha2::{Digest as _, Sha256};
 use strongroom_api::{
+    failure::Failure,
     names::Names,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    PersonId, ProposalId, Refusal, Rule,
+    AccountId, Amount, ClientId, PersonId, ProposalId, Refusal, Rule, State,
     charter::Role,
+    freeze::FreezeScope,
     policy::Label,
-    proposal::{ProposedTransfer, Subject},
+    proposal::{Proposal, ProposedTransfer, Subject, Unusual},
     statement::Answer,
 };
-use strongroom_projections::{PROPOSALS, Row};
+use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
 use crate::{
     escape::{Markup, markup},
-    format::{amount, exact_time, state, time_left, words},
+    format::{
+        address, ago, exact_time, full_amount, list_amount, name, plain, short_address, state,
+        time_left, value, words,
+    },
     frame::{Page, PageContext},
-    statement::summary,
+    list::ListFilter,
+    statement::{PaymentFacts, summary},
 };
+
+const FILTERS: &[ListFilter] = &[
+    ListFilter::Search("Client, address or ID"),
+    ListFilter::Column("kind"),
+    ListFilter::Column("state"),
+    ListFilter::ORDER,
+];
 
 #[derive(Template)]
 #[template(path = "approvals.html")]
-struct Approvals {
-    /// The proposals that wait for this person's answer.
+struct Approvals<'a> {
+    /// The number of proposals that wait for this person's answer.
+    waiting: usize,
+    /// The id of the largest of them.
+    first: Option<&'a str>,
+    earliest_expiry: Option<Markup>,
+    /// Their table. `None` while a filter applies.
     mine: Option<Markup>,
     /// How many more wait for this person than `mine` shows.
     more: usize,
@@ -43,76 +64,156 @@ struct Approvals {
 #[derive(Template)]
 #[template(path = "proposals.html")]
 struct Proposals<'a> {
-    proposals: Vec<Proposal<'a>>,
+    currency: String,
+    proposals: Vec<ProposalLine<'a>>,
 }
 
-struct Proposal<'a> {
+struct ProposalLine<'a> {
     id: &'a str,
     title: String,
-    /// `None` if it isn't about a withdrawal.
-    pays: Option<ProposedPayment>,
-    /// The reference of a booking.
-    reference: Option<&'a str>,
-    agreed: String,
-    /// The time left, or how it ended.
-    state: Markup,
-    maker: String,
-}
-
-struct ProposedPayment {
+    client: Markup,
     amount: Markup,
-    /// What the policy calls the destination.
-    to: String,
-}
-
-impl ProposedPayment {
-    fn read(context: &PageContext, proposal: &Row) -> Option<Self> {
-        if proposal.text("kind") != "transfer" {
-            return None;
-        }
-        let subject = proposal.read("subject").ok()?;
-        let Subject::Transfer(ProposedTransfer { intent, known_as, .. }) = subject else {
-            return None;
-        };
-        let amount = amount(&context.tokens, intent.amount, intent.asset);
-        Some(Self { amount, to: known_as.to_string() })
-    }
+    value: String,
+    is_frozen: bool,
+    unusual: String,
+    /// The number of people who agreed, or how it ended.
+    state: Markup,
+    asked: Markup,
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&PROPOSALS).await?;
+    let listing = context.list(&PROPOSALS, FILTERS).await?;
     let is_shown = |proposal: &&Row| listing.is_narrowed || !context.waits_for_me(proposal);
     let others: Vec<_> = listing.rows.iter().filter(is_shown).collect();
-    let mine = context.proposals_to_answer();
+    let mine = largest_first(&context);
+    let earliest_expiry = mine.iter().map(|proposal| proposal.text("expires_at")).min();
     let (overdue, _missing) = context.application.backup_counts();
     let page = Approvals {
+        waiting: context.to_answer.len(),
+        first: mine.first().map(|proposal| proposal.text("proposal")),
+        earliest_expiry: earliest_expiry.map(|until| time_left(until, context.now)),
         more: context.to_answer.len().saturating_sub(mine.len()),
-        mine: proposals(&context, &mine),
+        mine: if listing.is_narrowed { None } else { proposals(&context, &mine) },
         others: proposals(&context, &others),
         filter: listing.filter,
         is_narrowed: listing.is_narrowed,
         next: listing.next,
         overdue,
     };
-    Ok(context.page("Approvals", &page).narrow())
+    Ok(context.page("Approvals", &page))
 }
 
-/// A list of proposals. `None` if there are none.
+/// The proposals that wait for this person. Those without a value come last.
+fn largest_first(context: &PageContext) -> Vec<&Row> {
+    let mut rows = context.proposals_to_answer();
+    rows.sort_by_cached_key(|row| (Reverse(row.read::<Amount>("value").ok()), row.position()));
+    rows
+}
+
+/// A table of proposals. `None` if there are none.
 pub(super) fn proposals(context: &PageContext, rows: &[&Row]) -> Option<Markup> {
-    let proposals = rows.iter().map(|row| Proposal {
+    let currency = context.currency();
+    let proposals: Vec<_> = rows.iter().map(|row| line(context, row, &currency)).collect();
+    (!proposals.is_empty()).then(|| markup(&Proposals { currency, proposals }))
+}
+
+fn line<'a>(context: &PageContext, row: &'a Row, currency: &str) -> ProposalLine<'a> {
+    let mut line = ProposalLine {
         id: row.text("proposal"),
-        title: title(row.text("kind")),
-        pays: ProposedPayment::read(context, row),
-        reference: row.get("subject").pointer("/book/reference").and_then(Value::as_str),
-        agreed: agreed(row),
+        title: title(row),
+        client: plain(""),
+        amount: plain(""),
+        value: String::new(),
+        is_frozen: !freezes(context, row).is_empty(),
+        unusual: String::new(),
         state: match row.text("state") {
-            "open" => time_left(row.text("expires_at"), context.now),
+            "open" => plain(agreed(row).trim_end_matches('.')),
             closed_state => state(closed_state),
         },
-        maker: context.person(row.text("maker")),
-    });
-    let proposals: Vec<_> = proposals.collect();
-    (!proposals.is_empty()).then(|| markup(&Proposals { proposals }))
+        asked: ago(row.read("opened_at").unwrap_or_default(), context.now),
+    };
+    if let Some(ProposedTransfer { intent, unusual, .. }) = proposed_transfer(row) {
+        if !row.text("client").is_empty() {
+            line.client = name(row.text("client_label"), row.text("client"));
+        }
+        line.amount = list_amount(&context.tokens, intent.amount, intent.asset);
+        line.value = value_when_asked(row, currency).unwrap_or_else(|| "no price".to_owned());
+        line.unusual = unusual.iter().map(unusual_words).collect::<Vec<_>>().join(", ");
+    }
+    line
+}
+
+/// `None` if the proposal isn't about a withdrawal.
+fn proposed_transfer(proposal: &Row) -> Option<ProposedTransfer> {
+    serde_json::from_value(proposal.get("subject").get("transfer")?.clone()).ok()
+}
+
+/// The value by which the list is sorted. `None` if there was no price in this currency.
+fn value_when_asked(proposal: &Row, currency: &str) -> Option<String> {
+    let hundredths = proposal.read::<Amount>("value").ok()?;
+    proposal.text("currency").eq_ignore_ascii_case(currency).then(|| value(hundredths))
+}
+
+const fn unusual_words(fact: &Unusual) -> &'static str {
+    match fact {
+        Unusual::FirstPayment => "first payment there",
+        Unusual::LargestAmount { .. } => "largest so far",
+        Unusual::UnknownAmounts => "earlier amounts unknown",
+        Unusual::NewDestination { .. } => "new address",
+    }
+}
+
+/// A freeze that stops the money which a proposal would move.
+struct FreezeNotice {
+    lead: &'static str,
+    reason: String,
+}
+
+/// Reads the freezes from memory, so that a report which lags can't hide one.
+fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice> {
+    if !context.may("read-freezes") {
+        return Vec::new();
+    }
+    let Ok(id) = proposal.read::<ProposalId>("proposal") else { return Vec::new() };
+    context.application.bus().read(|ledger| {
+        let answers = ledger.proposals.get(&id).and_then(Proposal::answers);
+        let Some(answers) = answers else { return Vec::new() };
+        let scopes = freeze_scopes(ledger, &answers.opened.subject);
+        let covering =
+            ledger.freezes.standing().filter(|(_, frozen)| scopes.contains(&frozen.scope));
+        let notices = covering.map(|(_, frozen)| FreezeNotice {
+            lead: match frozen.scope {
+                FreezeScope::Client(_) => "The client is frozen.",
+                FreezeScope::Wallet(_) => "The wallet is frozen.",
+                FreezeScope::Destination { .. } => "The destination is frozen.",
+                FreezeScope::Everything => "Everything is frozen.",
+            },
+            reason: frozen.reason.clone(),
+        });
+        notices.collect()
+    })
+}
+
+/// The scopes of the freezes that would stop a withdrawal or a booking. Empty for other proposals.
+fn freeze_scopes(ledger: &State, subject: &Subject) -> BTreeSet<FreezeScope> {
+    let owner = |account: &AccountId| -> Option<ClientId> {
+        Some(ledger.accounts.get(account)?.claim().ok()?.client)
+    };
+    let mut scopes = BTreeSet::new();
+    if let Subject::Transfer(ProposedTransfer { intent, .. }) = subject {
+        let payers = [&intent.account, &intent.fees_from];
+        scopes.extend(payers.into_iter().filter_map(owner).map(FreezeScope::Client));
+        scopes.insert(FreezeScope::Wallet(intent.wallet));
+        scopes.insert(FreezeScope::Destination {
+            network: intent.network(),
+            address: intent.destination.clone(),
+        });
+        scopes.insert(FreezeScope::Everything);
+    } else if let Subject::Book(booking) = subject {
+        scopes.extend(booking.from.keys().filter_map(owner).map(FreezeScope::Client));
+        scopes.insert(FreezeScope::Everything);
+    }
+    scopes
 }
 
 fn answers(proposal: &Row) -> impl Iterator<Item = &Value> {
@@ -174,11 +275,15 @@ fn adds_key(proposal: &Row, person: &str) -> bool {
     key_owner.is_some_and(|key_owner| key_owner == person)
 }
 
-fn title(kind: &str) -> String {
-    match kind {
-        "transfer" => "Withdrawal".to_owned(),
-        "book" => "Booking".to_owned(),
-        _ => words(kind),
+fn title(proposal: &Row) -> String {
+    if let Some(transfer) = proposed_transfer(proposal) {
+        return format!("Pay {}", transfer.known_as);
+    }
+    match proposal.text("kind") {
+        "book" => format!("Booking {}", proposal.text("reference")),
+        "unfreeze" => "Lift a freeze".to_owned(),
+        "people" => "Change of people".to_owned(),
+        kind => words(kind),
     }
 }
 
@@ -195,26 +300,134 @@ pub(super) fn agreed(proposal: &Row) -> String {
 #[derive(Template)]
 #[template(path = "approval.html")]
 struct Approval<'a> {
-    title: &'a str,
-    /// `None` if nobody can answer any more.
-    summary: Option<Markup>,
+    title: String,
+    /// The end of the sentence `You approved`.
+    object: Markup,
+    /// `approve` or `decline` if this person has answered and can't do so again. Otherwise it is empty.
+    my_answer: &'a str,
+    queue: ApproverQueue<'a>,
+    freezes: Vec<FreezeNotice>,
+    /// `None` unless it is an open payment. Then `summary` shows the statement.
+    facts: Option<PaymentFacts>,
+    summary: Markup,
+    /// The id of the withdrawal. It is empty for other proposals, like the next four fields.
+    transfer: &'a str,
+    client_id: &'a str,
+    amount: Markup,
+    value: String,
+    destination: Markup,
+    earlier: Option<Vec<EarlierPayment>>,
+    maker: String,
+    asked: Markup,
     state: &'a str,
     agreed: String,
     left: Markup,
     answers: Vec<AnswerLine>,
+    missing: Option<String>,
     group: Vec<GroupMember<'a>>,
     /// Why this person can't answer.
     hint: Option<String>,
+    /// Empty if nobody can answer any more.
     statement: &'a str,
     /// The people in the statement who have a name.
     named: Vec<(PersonId, &'a Label)>,
     /// Empty if this person can't answer here.
     forms: Vec<Form<'a>>,
+    /// What a proposed policy changes. Empty for other proposals.
+    differences: Markup,
     press: Option<Markup>,
     id: &'a str,
     approver: &'a str,
     /// The passkeys with which the person can sign, as JSON.
     passkeys: String,
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r"{% if let Some(amount) = amount %} <b>{{ amount }}</b> to {{ name }}.{% else %}: <b>{{ name }}</b>{% endif %}"
+)]
+struct AnswerObject {
+    amount: Option<Markup>,
+    /// The name of a payment's destination, or the title of another proposal.
+    name: String,
+}
+
+impl AnswerObject {
+    fn new(context: &PageContext, proposal: &Row) -> Self {
+        match proposed_transfer(proposal) {
+            Some(ProposedTransfer { intent, known_as, .. }) => Self {
+                amount: Some(full_amount(&context.tokens, intent.amount, intent.asset)),
+                name: known_as.to_string(),
+            },
+            None => Self { amount: None, name: title(proposal) },
+        }
+    }
+}
+
+/// The place of a proposal among those that wait for this person.
+struct ApproverQueue<'a> {
+    /// It starts at 1. `None` if the proposal isn't among them.
+    place: Option<usize>,
+    count: usize,
+    /// The number without this proposal.
+    others: usize,
+    /// The id of the one that follows. After the last comes the first, because the person may have skipped it.
+    next: Option<&'a str>,
+}
+
+impl<'a> ApproverQueue<'a> {
+    fn new(context: &'a PageContext, proposal: &Row) -> Self {
+        let id = proposal.text("proposal");
+        let ids: Vec<_> =
+            largest_first(context).into_iter().map(|row| row.text("proposal")).collect();
+        let place = ids.iter().position(|other| *other == id).map(|index| index.saturating_add(1));
+        let following = ids.iter().skip(place.unwrap_or_default()).chain(&ids);
+        let count = context.to_answer.len();
+        Self {
+            place,
+            count,
+            others: count.saturating_sub(usize::from(context.waits_for_me(proposal))),
+            next: following.copied().find(|other| *other != id),
+        }
+    }
+}
+
+/// The most withdrawals of the client that are read to show what it usually does.
+const MAX_EARLIER: u32 = 6;
+
+struct EarlierPayment {
+    id: String,
+    to: Markup,
+    amount: Markup,
+    state: Markup,
+    asked: Markup,
+}
+
+/// The newest other withdrawals of the proposal's client. `None` if it has no client, or the person may not read them.
+async fn earlier_payments(
+    context: &PageContext,
+    proposal: &Row,
+) -> Result<Option<Vec<EarlierPayment>>, Failure> {
+    let client = proposal.text("client");
+    if client.is_empty() || !context.may("read-transfers") {
+        return Ok(None);
+    }
+    let rows = context.newest(&TRANSFERS, Filter::equals("client", client), MAX_EARLIER).await?;
+    let mut payments = Vec::new();
+    for row in rows.iter().filter(|row| row.text("transaction") != proposal.text("transaction")) {
+        payments.push(EarlierPayment {
+            id: row.text("transaction").to_owned(),
+            to: match row.text("destination_label") {
+                "" => short_address(row.text("destination")),
+                label => plain(label),
+            },
+            amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
+            state: state(row.text("state")),
+            asked: ago(row.read("requested_at")?, context.now),
+        });
+    }
+    Ok(Some(payments))
 }
 
 /// An answer that the log has.
@@ -281,6 +494,28 @@ fn why_not_allowed(refusal: &Refusal) -> String {
     )
 }
 
+/// Says why the person can't answer. `None` if they can, or only lack a passkey.
+fn hint(context: &PageContext, id: ProposalId, has_passkey: bool) -> Option<String> {
+    let me = context.me();
+    match context.application.can_answer(&context.caller, id) {
+        Err(refusal) => Some(why_not_allowed(&refusal)),
+        Ok(()) if !has_passkey && context.proposals.iter().any(|other| adds_key(other, &me)) => {
+            Some(
+                "Others must agree to your new approval key first. Then reload this page."
+                    .to_owned(),
+            )
+        }
+        Ok(()) => None,
+    }
+}
+
+/// The person's last answer. Empty if there is none.
+fn last_answer<'a>(proposal: &'a Row, person: &str) -> &'a str {
+    let is_own = |answer: &&Value| answer.get("approver").is_some_and(|id| id == person);
+    let last = answers(proposal).filter(is_own).last();
+    last.and_then(|answer| answer.get("answer")?.as_str()).unwrap_or_default()
+}
+
 pub(super) async fn proposal(
     context: PageContext,
     Id(id): Id<ProposalId>,
@@ -289,47 +524,64 @@ pub(super) async fn proposal(
     let caller = &context.caller;
     let to_approve = application.approval(caller, id, None, Some(Answer::Approve)).await?;
     let to_decline = application.approval(caller, id, None, Some(Answer::Decline)).await?;
-    let passkeys = application.passkeys_to_use(caller);
     let proposal = &to_approve.proposal;
-    let adds_own_key =
-        || context.proposals.iter().any(|other| adds_key(other, &to_approve.approver));
-    let hint = match application.can_answer(caller, id) {
-        Err(refusal) => Some(why_not_allowed(&refusal)),
-        Ok(()) if passkeys.is_empty() && adds_own_key() => Some(
-            "Others must agree to your new approval key first. Then reload this page.".to_owned(),
-        ),
-        Ok(()) => None,
-    };
+    let earlier = earlier_payments(&context, proposal).await?;
+    // A form is offered only if its answer would count, so that nobody signs in vain.
+    let passkeys = application.passkeys_to_use(caller);
+    let hint = hint(&context, id, !passkeys.is_empty());
     let forms = match (&to_approve.statement, &to_decline.statement) {
         (Some(approve), Some(decline)) if hint.is_none() && !passkeys.is_empty() => {
             vec![Form::new("approve", approve), Form::new("decline", decline)]
         }
         _ => Vec::new(),
     };
-    let group = proposal.get("group").as_array().into_iter().flatten().filter_map(Value::as_str);
+    // The facts come from the statement, not from the report, because the browser compares them with it.
     let statement = to_approve.statement.as_deref().unwrap_or_default();
+    let facts = PaymentFacts::read(statement);
+    let destination = address(
+        facts.as_ref().map_or(proposal.text("destination"), |facts| facts.to.value.as_str()),
+    );
+    let group = proposal.get("group").as_array().into_iter().flatten().filter_map(Value::as_str);
     let named = context.names.iter().map(|(id, name)| (*id, name));
     let named = named.filter(|(id, _)| statement.contains(&id.to_string()));
     let is_officer = caller.roles.contains(&Role::Officer);
-    let title = title(proposal.text("kind"));
+    let currency = context.currency();
+    let worth = value_when_asked(proposal, &currency);
+    let object = AnswerObject::new(&context, proposal);
     let approval = Approval {
-        title: &title,
-        summary: to_approve.statement.as_deref().map(summary),
+        title: title(proposal),
+        object: markup(&object),
+        my_answer: if hint.is_some() { last_answer(proposal, &context.me()) } else { "" },
+        queue: ApproverQueue::new(&context, proposal),
+        freezes: freezes(&context, proposal),
+        facts,
+        summary: summary(statement),
+        transfer: proposal.text("transaction"),
+        client_id: proposal.text("client"),
+        amount: object.amount.unwrap_or_else(|| plain("")),
+        value: worth.map(|worth| format!("{worth} {currency} when asked")).unwrap_or_default(),
+        destination,
+        earlier,
+        maker: context.person(proposal.text("maker")),
+        asked: ago(proposal.read("opened_at").unwrap_or_default(), context.now),
         state: proposal.text("state"),
         agreed: agreed(proposal),
         left: time_left(proposal.text("expires_at"), context.now),
         answers: given_answers(&context, proposal),
+        missing: missing_approvers(&context.names, proposal)
+            .filter(|_| forms.is_empty() && !statement.is_empty()),
         group: group.map(|id| GroupMember { id, name: context.person(id) }).collect(),
         hint,
         statement,
         named: named.collect(),
         forms,
+        differences: crate::policy::proposal_differences(&context, proposal).await?,
         press: button(proposal, &context.me(), is_officer).as_ref().map(markup),
         id: proposal.text("proposal"),
         approver: &to_approve.approver,
         passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
     };
-    Ok(context.page(&title, &approval).narrow())
+    Ok(context.page(approval.title.as_str(), &approval))
 }
 
 #[cfg(test)]

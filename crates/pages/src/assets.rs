@@ -1,10 +1,13 @@
 //! The files that pages load. They are compiled in, and load nothing from other servers.
 
+use std::sync::LazyLock;
+
 use axum::{
     extract::Path,
     http::{StatusCode, header},
     response::{IntoResponse, Response},
 };
+use sha2::{Digest as _, Sha256};
 
 /// The name, media type and content of each file.
 const FILES: &[(&str, &str, &[u8])] = &[
@@ -31,33 +34,46 @@ fn reserves_script() -> &'static str {
 const SCRIPT: &str = "text/javascript; charset=utf-8";
 const FONT: &str = "font/woff2";
 
+/// Browsers keep a file for a day. Longer would save little, and would keep a script that an intruder has served.
+const CACHE_CONTROL: &str = "max-age=86400, immutable";
+
+fn files() -> impl Iterator<Item = (&'static str, &'static str, &'static [u8])> {
+    FILES.iter().copied().chain([("reserves.js", SCRIPT, reserves_script().as_bytes())])
+}
+
+/// The beginning of each file's name. It is one hash of all files, because they name each other.
+static PREFIX: LazyLock<String> = LazyLock::new(|| {
+    let hash = files().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content));
+    format!("{:.12}-", hex::encode(hash.finalize()))
+});
+
+/// The path at which browsers get a file, such as `strongroom.css`.
+pub fn path(name: &str) -> String {
+    format!("/static/{}{name}", *PREFIX)
+}
+
 pub async fn serve(Path(name): Path<String>) -> Response {
-    if name == "reserves.js" {
-        return ([(header::CONTENT_TYPE, SCRIPT)], reserves_script()).into_response();
-    }
-    let Some((_, media_type, content)) = FILES.iter().find(|(file, ..)| *file == name) else {
+    let name = name.strip_prefix(PREFIX.as_str());
+    let Some((_, media_type, content)) = files().find(|(file, ..)| Some(*file) == name) else {
         return StatusCode::NOT_FOUND.into_response();
     };
-    let content_type = (header::CONTENT_TYPE, *media_type);
-    if *media_type == FONT {
-        // Fonts are large and never change, so browsers keep them for a week.
-        let cache_control = (header::CACHE_CONTROL, "max-age=604800");
-        return ([content_type, cache_control], *content).into_response();
+    let headers = [(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, CACHE_CONTROL)];
+    if media_type == FONT {
+        return (headers, content).into_response();
     }
-    ([content_type], *content).into_response()
+    // Scripts and the stylesheet name other files as `"./name"`.
+    let text = String::from_utf8_lossy(content).replace("\"./", &format!("\"./{}", *PREFIX));
+    (headers, text).into_response()
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{FILES, FONT, SCRIPT, reserves_script};
+    use super::{FONT, files, reserves_script};
 
     #[test]
     fn no_file_asks_another_server_for_anything() {
-        let reserves = ("reserves.js", SCRIPT, reserves_script().as_bytes());
         assert!(reserves_script().contains("client-result"));
-        for (name, _, content) in
-            FILES.iter().chain([&reserves]).filter(|(_, kind, _)| *kind != FONT)
-        {
+        for (name, _, content) in files().filter(|(_, kind, _)| *kind != FONT) {
             let content = std::str::from_utf8(content).unwrap();
             let content = content.replace("http://www.w3.org/2000/svg", "");
             for word in

@@ -3,23 +3,34 @@
 
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_projections::{CLEARANCES, Filter, Row};
+use strongroom_projections::{CLEARANCES, DEPOSITS, Filter, Row};
 
 use crate::{
+    deposits::is_held,
     escape::Markup,
-    format::{short_address, short_id, state, time, words},
+    format::{Tone, ago, name, short_address, state, state_as, words},
     frame::{Page, PageContext},
+    list::ListFilter,
 };
 
-/// The most refusals that are counted. If there are more, the page says `At least`.
+/// The most refusals, and the most deposits, that are counted. If there are more, the page says `At least`.
 const MAX_COUNTED: u32 = 500;
+
+const FILTERS: &[ListFilter] = &[ListFilter::Choice(
+    "answer",
+    &[("", "All answers"), ("waiting", "Waiting"), ("refuse", "Refused"), ("clear", "Clear")],
+)];
 
 #[derive(Template)]
 #[template(path = "clearances.html")]
 struct Clearances {
+    /// A deposit that a sanctions list holds has no answer, so the list doesn't show it.
+    held: usize,
+    is_more_held: bool,
     refused: usize,
     is_more: bool,
     filter: Markup,
+    is_narrowed: bool,
     lines: Vec<Line>,
     next: Option<String>,
 }
@@ -32,20 +43,27 @@ struct Line {
     link: String,
     checked: String,
     answer: Markup,
-    waits_for: String,
     recorded: Markup,
     entry: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&CLEARANCES).await?;
+    let listing = context.list(&CLEARANCES, FILTERS).await?;
     let refusals = Filter::equals("answer", "refuse");
     let refused = context.newest(&CLEARANCES, refusals, MAX_COUNTED).await?.len();
     let lines = listing.rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?;
+    let mut checking = Vec::new();
+    if context.may("read-deposits") {
+        checking =
+            context.newest(&DEPOSITS, Filter::equals("state", "checking"), MAX_COUNTED).await?;
+    }
     let page = Clearances {
+        held: checking.iter().filter(|row| is_held(&context, row)).count(),
+        is_more_held: u32::try_from(checking.len()) == Ok(MAX_COUNTED),
         refused,
         is_more: u32::try_from(refused).is_ok_and(|refused| refused >= MAX_COUNTED),
         filter: listing.filter,
+        is_narrowed: listing.is_narrowed,
         lines,
         next: listing.next,
     };
@@ -54,20 +72,25 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
     let (kind, id, link) = if let Some(id) = row.get("transaction").as_str() {
-        ("Withdrawal", short_address(&short_id(id)), format!("/withdrawals/{id}"))
+        ("Withdrawal", name("", id), format!("/withdrawals/{id}"))
     } else if let Some(id) = row.get("deposit").as_str() {
-        ("Deposit", short_address(&short_id(id)), String::new())
+        ("Deposit", name("", id), format!("/deposits/{id}"))
     } else {
         ("Address", short_address(row.text("address")), String::new())
+    };
+    let answer = match (row.text("answer"), row.get("waits_for").as_str()) {
+        (_, Some("people")) => state_as(Tone::Held, "For compliance officers"),
+        (_, Some(party)) => state_as(Tone::Waits, &format!("For the {party}")),
+        ("refuse", None) => state_as(Tone::Stopped, "Refused"),
+        (answer, None) => state(answer),
     };
     Ok(Line {
         kind,
         id,
         link,
-        checked: row.text("checked").to_owned(),
-        answer: state(row.text("answer")),
-        waits_for: row.get("waits_for").as_str().map_or_else(String::new, words),
-        recorded: time(row.read("recorded_at")?, context.now),
+        checked: words(row.text("checked")),
+        answer,
+        recorded: ago(row.read("recorded_at")?, context.now),
         entry: context.entry(row.position()),
     })
 }

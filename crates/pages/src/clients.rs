@@ -1,138 +1,187 @@
-//! `/clients`: what the institution owes, by account, and a page for each client.
+//! `/clients`: who has how much, one line for each client. `/clients/new` adds one.
+
+use std::{cmp::Reverse, collections::BTreeSet};
 
 use askama::Template;
-use strongroom_api::{
-    failure::Failure,
-    rest::{Id, Problem},
-};
-use strongroom_domain::{Amount, Asset, ClientId, charter::Role};
-use strongroom_projections::{ACCOUNTS, ADDRESSES, Filter, Row, TRANSFERS};
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{Amount, Asset, ClientId, Timestamp, freeze::FreezeScope};
+use strongroom_projections::{CLIENTS, Filter, Row, TRANSFERS};
 
 use crate::{
     escape::Markup,
-    format::{address, amount, name, state, time},
+    format::{Tone, ago, asset_name, count, list_amount, name, plain, state, state_as, value},
     frame::{Page, PageContext},
-    limits::limits,
+    freezes::frozen_scopes,
+    list::ListFilter,
 };
+
+/// The most balances in a client's line.
+const MAX_BALANCES: usize = 3;
+
+const FILTERS: &[ListFilter] = &[
+    ListFilter::Search("Part of a name, or ID"),
+    ListFilter::Choice(
+        "standing",
+        &[("", "All clients"), ("active", "Due diligence done"), ("closed", "Closed")],
+    ),
+];
 
 #[derive(Template)]
 #[template(path = "clients.html")]
 struct Clients {
+    /// `None` if the person may see only some clients.
+    totals: Option<AllClients>,
+    currency: String,
+    can_add: bool,
     filter: Markup,
-    lines: Vec<Account>,
+    is_narrowed: bool,
+    is_sorted_by_value: bool,
+    lines: Vec<Line>,
     next: Option<String>,
 }
 
-struct Account {
+/// All clients that have an account, whatever the filters say.
+struct AllClients {
+    count: Markup,
+    is_single: bool,
+    /// `None` if a price is missing.
+    value: Option<String>,
+}
+
+struct Line {
     id: String,
-    client: String,
-    client_name: Markup,
-    asset: Asset,
-    total: Markup,
-    pending: Markup,
-    available: Markup,
-    /// What the client owes after a reorganisation.
-    shortfall: Option<Markup>,
-    opened: Markup,
+    name: Markup,
+    /// In hundredths. `None` if a price is missing.
+    value: Option<Amount>,
+    largest_balances: Vec<Markup>,
+    further_balances: usize,
+    standing: Markup,
+    last_withdrawal: Markup,
+}
+
+impl Line {
+    fn shown_value(&self) -> String {
+        self.value.map_or_else(|| "no price".to_owned(), value)
+    }
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&ACCOUNTS).await?;
-    let lines = accounts(&context, &listing.rows)?;
-    let page = Clients { filter: listing.filter, lines, next: listing.next };
+    let listing = context.list(&CLIENTS, FILTERS).await?;
+    let freezes = frozen_scopes(&context);
+    let mut lines = Vec::new();
+    for row in &listing.rows {
+        lines.push(line(&context, row, &freezes).await?);
+    }
+    // No index has values, because they change with prices. Sorting one page of several would mislead.
+    let is_later_page = context.uri.query().is_some_and(|query| query.contains("after="));
+    let is_sorted_by_value = listing.next.is_none() && !is_later_page;
+    if is_sorted_by_value {
+        lines.sort_by_key(|line| Reverse(line.value));
+    }
+    let page = Clients {
+        totals: context.caller.clients.is_none().then(|| totals(&context)),
+        currency: context.currency(),
+        can_add: context.may("open-account"),
+        filter: listing.filter,
+        is_narrowed: listing.is_narrowed,
+        is_sorted_by_value,
+        lines,
+        next: listing.next,
+    };
     Ok(context.page("Clients", &page))
 }
 
-fn accounts(context: &PageContext, rows: &[Row]) -> Result<Vec<Account>, Failure> {
-    rows.iter().map(|row| account(context, row)).collect()
+fn totals(context: &PageContext) -> AllClients {
+    let bus = context.application.bus();
+    let client_count = bus.read(|state| state.account_holders.len());
+    let owed: Vec<(Asset, Amount)> = bus.read(|state| {
+        let claims = state.claimed.iter().filter(|(_, claim)| !claim.total.is_zero());
+        claims.map(|(asset, claim)| (*asset, claim.total)).collect()
+    });
+    AllClients {
+        count: count(u64::try_from(client_count).unwrap_or(u64::MAX)),
+        is_single: client_count == 1,
+        value: context.total(owed).filter(|_| !context.currency().is_empty()).map(value),
+    }
 }
 
-fn account(context: &PageContext, row: &Row) -> Result<Account, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let amount_in = |column: &str| {
-        Ok::<_, Failure>(amount(&context.tokens, row.read::<Amount>(column)?, asset))
+async fn line(
+    context: &PageContext,
+    row: &Row,
+    freezes: &BTreeSet<FreezeScope>,
+) -> Result<Line, Failure> {
+    let id: ClientId = row.read("client")?;
+    let mut balances: Vec<(Asset, Amount)> = row.read("totals")?;
+    balances.sort_by_cached_key(|(asset, amount)| Reverse(context.valuation(*amount, *asset)));
+    let largest = balances.iter().take(MAX_BALANCES);
+    let withdrawals = if context.may("read-transfers") {
+        context.newest(&TRANSFERS, Filter::equals("client", id), 1).await?
+    } else {
+        Vec::new()
     };
-    let owes = !row.read::<Amount>("shortfall")?.is_zero();
-    Ok(Account {
-        id: row.text("account").to_owned(),
-        client: row.text("client").to_owned(),
-        client_name: name(row.text("client_label"), row.text("client")),
-        asset,
-        total: amount_in("total")?,
-        pending: amount_in("pending")?,
-        available: amount_in("available")?,
-        shortfall: if owes { Some(amount_in("shortfall")?) } else { None },
-        opened: time(row.read("opened_at")?, context.now),
+    Ok(Line {
+        id: id.to_string(),
+        name: name(row.text("label"), row.text("client")),
+        value: context.total(balances.iter().copied()),
+        largest_balances: largest
+            .map(|(asset, amount)| list_amount(&context.tokens, *amount, *asset))
+            .collect(),
+        further_balances: balances.len().saturating_sub(MAX_BALANCES),
+        standing: if freezes.contains(&FreezeScope::Client(id)) {
+            state_as(Tone::Stopped, "Frozen")
+        } else {
+            standing(context, row)?
+        },
+        last_withdrawal: match withdrawals.first() {
+            Some(withdrawal) => ago(withdrawal.read("requested_at")?, context.now),
+            None => plain(""),
+        },
     })
+}
+
+/// Says what compliance has decided about a client. If the policy demands no decision, all clients are active.
+pub(super) fn standing(context: &PageContext, client: &Row) -> Result<Markup, Failure> {
+    let review_by: Option<Timestamp> = client.read("review_by")?;
+    let needs_decision = context.application.bus().read(|state| {
+        let charter = state.charter.in_force().ok();
+        let compliance = charter.and_then(|charter| charter.policy.compliance.as_ref());
+        compliance.is_some_and(|compliance| compliance.clients.is_some())
+    });
+    Ok(match client.text("standing") {
+        "closed" => state_as(Tone::Ended, "Closed"),
+        "" if needs_decision => state_as(Tone::Waits, "Applied"),
+        _ if review_by.is_some_and(|due| due <= context.now) => {
+            state_as(Tone::Held, "Review is due")
+        }
+        _ => state("active"),
+    })
+}
+
+/// An option of a `select`.
+pub(super) struct NamedOption {
+    pub(super) value: String,
+    pub(super) name: String,
+}
+
+/// The coins of the networks that have a wallet. Tokens are left out, because their first deposit opens their account.
+pub(super) fn coin_options(context: &PageContext) -> Vec<NamedOption> {
+    if !context.may("read-wallets") {
+        return Vec::new();
+    }
+    let coins: BTreeSet<Asset> = context.application.bus().read(|state| {
+        let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+        holdings.map(|holding| holding.network.native_asset()).collect()
+    });
+    let option = |coin: Asset| NamedOption { value: coin.to_string(), name: asset_name(coin) };
+    coins.into_iter().map(option).collect()
 }
 
 #[derive(Template)]
-#[template(path = "client.html")]
-struct Client {
-    id: String,
-    name: Markup,
-    can_request: bool,
-    is_officer: bool,
-    accounts: Vec<Account>,
-    withdrawals: Vec<Withdrawal>,
-    addresses: Vec<DepositAddress>,
-    limits: Option<Markup>,
+#[template(path = "new-client.html")]
+struct NewClientForm {
+    coins: Vec<NamedOption>,
 }
 
-struct Withdrawal {
-    id: String,
-    amount: Markup,
-    state: Markup,
-    requested: Markup,
-}
-
-/// The newest address of an account.
-struct DepositAddress {
-    asset: Asset,
-    address: Markup,
-}
-
-/// A client has an account for each asset, so there are few.
-const ACCOUNTS_SHOWN: u32 = 50;
-/// The newest ones. `/withdrawals` has all.
-const WITHDRAWALS_SHOWN: u32 = 10;
-
-pub(super) async fn client(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let with_client = || Filter::equals("client", id);
-    let rows = context.newest(&ACCOUNTS, with_client(), ACCOUNTS_SHOWN).await?;
-    let Some(first_account) = rows.first() else {
-        return Err(Failure::NotFound { what: "client", id: id.to_string() }.into());
-    };
-    let mut addresses = Vec::new();
-    for row in &rows {
-        let with_account = Filter::equals("account", row.text("account"));
-        let address_rows = context.newest(&ADDRESSES, with_account, 1).await?;
-        for address_row in address_rows {
-            let asset = row.read("asset");
-            let address = address(address_row.text("address"));
-            addresses.push(DepositAddress { asset: asset.map_err(Failure::from)?, address });
-        }
-    }
-    let withdrawals = context.newest(&TRANSFERS, with_client(), WITHDRAWALS_SHOWN).await?;
-    let withdrawals = withdrawals.iter().map(|row| withdrawal(&context, row));
-    let page = Client {
-        id: id.to_string(),
-        name: name(first_account.text("client_label"), first_account.text("client")),
-        can_request: context.may("request-transfer"),
-        is_officer: context.caller.roles.contains(&Role::Officer),
-        accounts: accounts(&context, &rows)?,
-        withdrawals: withdrawals.collect::<Result<_, _>>()?,
-        addresses,
-        limits: limits(&context, Some(id))?,
-    };
-    Ok(context.page("Client", &page))
-}
-
-fn withdrawal(context: &PageContext, row: &Row) -> Result<Withdrawal, Failure> {
-    Ok(Withdrawal {
-        id: row.text("transaction").to_owned(),
-        amount: amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        state: state(row.text("state")),
-        requested: time(row.read("requested_at")?, context.now),
-    })
+pub(super) async fn new_client(context: PageContext) -> Result<Page, Problem> {
+    Ok(context.page("New client", &NewClientForm { coins: coin_options(&context) }).narrow())
 }

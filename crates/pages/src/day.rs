@@ -1,132 +1,137 @@
-//! Shows the events of the last 24 hours, as a strip with a line for each kind, and as a list.
+//! The events of the last 24 hours, for `/security`.
 
-use askama::Template;
+use strongroom_api::failure::Failure;
 use strongroom_domain::Timestamp;
+use strongroom_projections::{FREEZES, Filter, POLICIES, Row, VISITS};
 
 use crate::{
-    escape::{Markup, markup},
-    format::{percent, seconds_between, time},
+    escape::Markup,
+    format::{Tone, exact_time},
+    frame::PageContext,
+    freezes::frozen_name,
+    security::{name_of_signer, readable_rows, signer_name},
 };
 
 pub(super) const DAY_S: u64 = 24 * 60 * 60;
 
-/// The lines of the strip, from top to bottom.
-const LANES: [&str; 4] = ["Refusals by signers", "Freezes", "Signers", "Policy"];
-
-/// The most lines of the list.
+/// The most events that are shown.
 const MAX_EVENTS: usize = 30;
 
-/// Something that happened in the last 24 hours.
 pub(super) struct DayEvent {
-    pub(super) at: Timestamp,
-    /// One of [`LANES`].
-    pub(super) lane: &'static str,
-    /// Shape and class, as in `format::badge`.
-    pub(super) badge: (&'static str, &'static str),
+    at: Timestamp,
+    pub(super) time: Markup,
+    pub(super) tone: Tone,
     pub(super) what: String,
     /// Empty if the log gives none.
     pub(super) reason: String,
-    /// The log entry that recorded it. `None` if the report doesn't name that entry.
+    /// A row knows only the entry that created it, so later events, such as the end of a freeze, have none.
     pub(super) entry: Option<Markup>,
 }
 
-#[derive(Template)]
-#[template(path = "day.html")]
-struct Day {
-    lanes: Vec<Lane>,
-    /// Newest first.
-    events: Vec<Event>,
+impl DayEvent {
+    /// `None` if the row has no time in this column.
+    fn new(
+        context: &PageContext,
+        row: &Row,
+        column: &str,
+        tone: Tone,
+        what: String,
+    ) -> Option<Self> {
+        let at = row.text(column).parse().ok()?;
+        Some(Self {
+            at,
+            time: exact_time(at, context.now),
+            tone,
+            what,
+            reason: row.text("reason").to_owned(),
+            entry: Some(context.entry(row.position())),
+        })
+    }
 }
 
-struct Lane {
-    name: &'static str,
-    marks: Vec<Mark>,
+/// Reads the newest events of the last day that the person may read, newest first.
+pub(super) async fn day(
+    context: &PageContext,
+    refusals: &[Row],
+    signers: &[Row],
+) -> Result<Vec<DayEvent>, Failure> {
+    let mut events = Vec::new();
+    for row in refusals {
+        let what = format!("{} refused to sign", signer_name(row, "signer_label"));
+        events.extend(DayEvent::new(context, row, "refused_at", Tone::Stopped, what));
+    }
+    for row in &readable_rows(context, &FREEZES, Filter::default()).await? {
+        events.extend(freeze_events(context, row));
+    }
+    for row in &readable_rows(context, &POLICIES, Filter::default()).await? {
+        let what = format!("Policy {} came into force", row.get("version"));
+        events.extend(DayEvent::new(context, row, "in_force_since", Tone::Paid, what));
+    }
+    for row in &readable_rows(context, &VISITS, Filter::default()).await? {
+        events.extend(visit_event(context, row, signers));
+    }
+    events.extend(signers.iter().filter_map(|row| connection_event(context, row)));
+    Ok(newest_of_day(events, context.now))
 }
 
-/// A sign on the strip, which links to the event in the list.
-struct Mark {
-    number: usize,
-    /// Where it is, from `0.00%` to `100.00%`.
-    place: String,
-    shape: &'static str,
-    class: &'static str,
-    what: String,
+fn newest_of_day(mut events: Vec<DayEvent>, now: Timestamp) -> Vec<DayEvent> {
+    events.retain(|event| now < event.at.plus_seconds(DAY_S));
+    events.sort_by_key(|event| std::cmp::Reverse(event.at));
+    events.truncate(MAX_EVENTS);
+    events
 }
 
-struct Event {
-    number: usize,
-    at: Markup,
-    shape: &'static str,
-    class: &'static str,
-    what: String,
-    more: String,
-    entry: Option<Markup>,
+fn freeze_events(context: &PageContext, row: &Row) -> Vec<DayEvent> {
+    let name = frozen_name(context, row);
+    let frozen_title = format!("{name}: frozen by {}", context.person(row.text("set_by")));
+    let frozen = DayEvent::new(context, row, "set_at", Tone::Stopped, frozen_title);
+    let lifted_title = format!("{name}: a quorum lifted the freeze");
+    let lifted = DayEvent::new(context, row, "lifted_at", Tone::Paid, lifted_title)
+        .map(|event| DayEvent { reason: String::new(), entry: None, ..event });
+    frozen.into_iter().chain(lifted).collect()
 }
 
-/// Leaves out what is older than a day.
-pub(super) fn day(mut day_events: Vec<DayEvent>, now: Timestamp) -> Markup {
-    day_events.retain(|event| now < event.at.plus_seconds(DAY_S));
-    day_events.sort_by_key(|event| std::cmp::Reverse(event.at));
-    day_events.truncate(MAX_EVENTS);
-    let lanes = LANES.map(|name| {
-        let lane_events = day_events.iter().enumerate().filter(|(_, event)| event.lane == name);
-        let marks = lane_events.map(|(number, event)| {
-            let (shape, class) = event.badge;
-            let place = distance_from_left(event.at, now);
-            Mark { number, place, shape, class, what: event.what.clone() }
-        });
-        Lane { name, marks: marks.collect() }
-    });
-    let events = day_events.into_iter().enumerate().map(|(number, event)| {
-        let (shape, class) = event.badge;
-        Event {
-            number,
-            at: time(event.at, now),
-            shape,
-            class,
-            what: event.what,
-            more: event.reason,
-            entry: event.entry,
-        }
-    });
-    markup(&Day { events: events.collect(), lanes: lanes.into() })
+fn visit_event(context: &PageContext, row: &Row, signers: &[Row]) -> Option<DayEvent> {
+    let (tone, seal) = match row.text("seal_before") {
+        "" => (Tone::Paid, ""),
+        _ => (Tone::Held, ", whose seal has changed"),
+    };
+    let what = format!("Custodians visited {}{seal}", name_of_signer(row.text("signer"), signers));
+    DayEvent::new(context, row, "recorded_at", tone, what)
 }
 
-/// The strip begins 24 hours ago on the left, and ends now.
-fn distance_from_left(at: Timestamp, now: Timestamp) -> String {
-    let seconds_after_begin = DAY_S.saturating_sub(seconds_between(at, now));
-    percent(seconds_after_begin, DAY_S)
+fn connection_event(context: &PageContext, row: &Row) -> Option<DayEvent> {
+    let (tone, change) = match row.text("state") {
+        "active" => (Tone::Paid, "is connected"),
+        "unreachable" => (Tone::Held, "went offline"),
+        _ => return None,
+    };
+    let what = format!("{} {change}", signer_name(row, "label"));
+    Some(DayEvent { entry: None, ..DayEvent::new(context, row, "changed_at", tone, what)? })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::format::plain;
 
     #[test]
-    fn the_strip_shows_only_the_last_day_and_each_event_at_its_time() {
-        let now: Timestamp = "2026-11-26T12:00:00.000000Z".parse().unwrap();
+    fn only_the_last_day_is_shown_with_the_newest_first() {
         let event = |at: &str, what: &str| DayEvent {
             at: at.parse().unwrap(),
-            lane: "Freezes",
-            badge: ("stop", "no"),
+            time: plain(""),
+            tone: Tone::Stopped,
             what: what.to_owned(),
             reason: String::new(),
             entry: None,
         };
-        let shown = day(
-            vec![
-                event("2026-11-25T18:00:00.000000Z", "early"),
-                event("2026-11-26T12:00:00.000000Z", "<b>late"),
-                event("2026-11-25T11:59:59.000000Z", "too old"),
-            ],
-            now,
-        );
-        let shown = shown.0;
-        assert!(shown.contains("x=\"25.00%\"") && shown.contains("x=\"100.00%\""), "{shown}");
-        assert!(
-            shown.find("&lt;b&gt;late</th").unwrap() < shown.find("early</th").unwrap(),
-            "{shown}"
-        );
-        assert!(!shown.contains("too old") && !shown.contains("<b>late"), "{shown}");
+        let events = vec![
+            event("2026-11-25T18:00:00.000000Z", "early"),
+            event("2026-11-26T12:00:00.000000Z", "late"),
+            event("2026-11-25T11:59:59.000000Z", "too old"),
+        ];
+        let shown = newest_of_day(events, "2026-11-26T12:00:00.000000Z".parse().unwrap());
+        let titles: Vec<_> = shown.iter().map(|event| event.what.as_str()).collect();
+        assert_eq!(titles, ["late", "early"]);
     }
 }

@@ -1,71 +1,12 @@
-//! `/compliance/clearances/new` and `/compliance/standings/new`: forms with which compliance officers propose decisions
-//! about payments and clients. The compliance server's pages link here with what they know.
+//! `/compliance/standings/new`: the form with which compliance officers propose a client's standing. The compliance
+//! server's pages link here with what they know.
 
 use askama::Template;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_api::rest::Problem;
-use strongroom_domain::{State, charter::Role, clearance::About};
 
-use crate::{
-    escape::{Markup, markup},
-    frame::{Page, PageContext},
-    queue::Stop,
-};
-
-/// What the page's URL says about a payment.
-#[derive(Default, Deserialize)]
-#[serde(default)]
-struct Evidence {
-    payment: String,
-    check: String,
-    /// The commitment of the compliance server's record.
-    record: String,
-}
-
-#[derive(Template)]
-#[template(path = "new-clearance.html")]
-struct NewClearance {
-    evidence: Evidence,
-    /// `None` if there is nothing to decide yet.
-    open: Option<OpenPayment>,
-}
-
-/// A payment about which can still be decided.
-struct OpenPayment {
-    /// The proposal that clears it, in JSON.
-    clear: String,
-    /// The proposal that withholds a deposit, without the form's fields.
-    withhold: String,
-    is_deposit: bool,
-    /// `None` if this person can't stop it.
-    stop: Option<Markup>,
-}
-
-/// Finds an open transfer or a deposit that isn't credited.
-pub fn open_payment(state: &State, id: &str) -> Option<About> {
-    let transfer = id.parse().ok().filter(|id| state.open_transfers.contains(id));
-    let deposit = id.parse().ok().filter(|id| state.checked_deposits.contains(id));
-    transfer.map(About::Transfer).or(deposit.map(About::Deposit))
-}
-
-pub(super) async fn clearance(context: PageContext) -> Result<Page, Problem> {
-    let evidence: Evidence = context.query()?;
-    let about = context.application.bus().read(|state| open_payment(state, &evidence.payment));
-    let is_complete = !evidence.check.is_empty() && !evidence.record.is_empty();
-    let open = about.filter(|_| is_complete).map(|about| {
-        let is_deposit = matches!(about, About::Deposit(_));
-        let can_stop = !is_deposit && context.caller.roles.contains(&Role::Officer);
-        let clear = json!({ "about": about, "check": evidence.check, "record": evidence.record });
-        OpenPayment {
-            clear: clear.to_string(),
-            withhold: json!({ "deposit": evidence.payment, "record": evidence.record }).to_string(),
-            is_deposit,
-            stop: can_stop.then(|| markup(&Stop { transfer: &evidence.payment })),
-        }
-    });
-    Ok(context.page("Clear or refuse a payment", &NewClearance { evidence, open }).narrow())
-}
+use crate::frame::{Page, PageContext};
 
 /// What the person has chosen so far.
 #[derive(Default, Deserialize)]

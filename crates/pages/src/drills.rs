@@ -8,7 +8,7 @@ use strongroom_projections::{KEYS, Row};
 
 use crate::{
     escape::Markup,
-    format::{badge, short_id, time},
+    format::{Tone, copyable_id, state_as, time},
     frame::{Page, PageContext},
     security::{name_of_signer, signers},
 };
@@ -25,8 +25,7 @@ struct Drills {
 
 /// A signer's share of a key.
 struct Share {
-    key: String,
-    short_key: String,
+    key: Markup,
     signer: String,
     state: Markup,
     /// `None`: there is no backup.
@@ -41,7 +40,7 @@ struct Backup {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&KEYS).await?;
+    let listing = context.list(&KEYS, &[]).await?;
     let signers = signers(&context).await?;
     let mut shares = Vec::new();
     for key in &listing.rows {
@@ -55,8 +54,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
 
 fn share(key: &Row, signer: &str, signers: &[Row], state: Markup) -> Share {
     Share {
-        key: key.text("key").to_owned(),
-        short_key: short_id(key.text("key")),
+        key: copyable_id(key.text("key")),
         signer: name_of_signer(signer, signers),
         state,
         backup: None,
@@ -71,9 +69,9 @@ fn backed_up(context: &PageContext, key: &Row, signers: &[Row]) -> Result<Vec<Sh
         let last_drill: Option<Timestamp> = backup.read("drilled_at")?;
         let tested_at = last_drill.map_or_else(|| backup.read("taken_at"), Ok)?;
         let state = if backup.get("drill_overdue") == true {
-            badge("look", "warn", "Test overdue")
+            state_as(Tone::Held, "Test overdue")
         } else {
-            badge("done", "", "Tested")
+            state_as(Tone::Paid, "Tested")
         };
         let backup_line = Backup {
             tested: time(tested_at, context.now),
@@ -90,5 +88,5 @@ fn backed_up(context: &PageContext, key: &Row, signers: &[Row]) -> Result<Vec<Sh
 fn not_backed_up(key: &Row, signers: &[Row]) -> Vec<Share> {
     let missing = key.get("not_backed_up").as_array().into_iter().flatten();
     let missing = missing.filter_map(Value::as_str);
-    missing.map(|signer| share(key, signer, signers, badge("look", "warn", "No backup"))).collect()
+    missing.map(|signer| share(key, signer, signers, state_as(Tone::Held, "No backup"))).collect()
 }

@@ -1,111 +1,145 @@
-//! How pages write amounts, addresses, log entries, states and times.
+//! How pages write amounts, assets, addresses, ids, log entries, states and times. `docs/develop/add-a-page.md` says
+//! when to use which.
 
 use askama::Template;
-use strongroom_domain::{Amount, Asset, PersonId, Timestamp, Tokens, policy::Valuation};
+use qrcode::{Color, QrCode};
+use strongroom_api::rest::encoded;
+use strongroom_domain::{Amount, Asset, Network, PersonId, Timestamp, Tokens};
 use strongroom_projections::Row;
 
 use crate::escape::{Markup, markup};
 
-/// Digits with the same style.
-struct Digits {
-    /// CSS classes. `p`: follows without a gap. `z`: trailing zeros, in grey.
-    class: &'static str,
-    text: String,
+// ---- Amounts ----
+
+/// The symbols of assets that lists show with two decimals.
+const STABLECOINS: [&str; 5] = ["USDC", "USDT", "DAI", "PYUSD", "EURC"];
+
+/// `1234567.891` becomes `1,234,567.891`.
+pub(super) fn with_commas(number: &str) -> String {
+    let (integer, fraction) = number.split_at(number.find('.').unwrap_or(number.len()));
+    let groups = integer.as_bytes().rchunks(3).rev().map(String::from_utf8_lossy);
+    groups.collect::<Vec<_>>().join(",") + fraction
 }
 
-/// The gaps between the digits are styles, so copying gives the bare number.
+/// An amount with all decimals but its last zeros.
+struct ExactAmount {
+    number: String,
+    unit: String,
+    decimals: u8,
+}
+
+impl ExactAmount {
+    fn new(tokens: &Tokens, amount: Amount, asset: Asset) -> Self {
+        let Some(decimals) = tokens.decimals(asset) else {
+            let unit = format!("base units of {asset}");
+            return Self { number: amount.to_string(), unit, decimals: 0 };
+        };
+        let padded = amount.with_decimals(decimals);
+        let number = if decimals == 0 {
+            padded.as_str()
+        } else {
+            padded.trim_end_matches('0').trim_end_matches('.')
+        };
+        let symbol = asset.symbol();
+        let unit = match asset.item() {
+            Some(item) => format!("{symbol} #{item}"),
+            None => symbol,
+        };
+        Self { number: number.to_owned(), unit, decimals }
+    }
+
+    /// Rounds down to the decimals that lists show. Only nothing is shown as 0.
+    fn rounded(&self) -> String {
+        let (integer, fraction) = self.number.split_once('.').unwrap_or((self.number.as_str(), ""));
+        if integer == "0" && fraction.starts_with("000000") {
+            return "< 0.000001".to_owned();
+        }
+        let wanted = if integer == "0" && fraction.starts_with("00") {
+            6
+        } else if STABLECOINS.contains(&self.unit.as_str()) {
+            2
+        } else {
+            4
+        };
+        match usize::from(self.decimals.min(wanted)) {
+            0 => with_commas(integer),
+            places => format!("{}.{fraction:0<places$.places$}", with_commas(integer)),
+        }
+    }
+}
+
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<span class="n">{% for part in digits %}<span class="{{ part.class }}">{{ part.text }}</span>{% endfor %}</span>{% if !unit.is_empty() %}<span class="u">{{ unit }}</span>{% endif %}"#
+    source = r#"<data value="{{ exact }}" title="{{ title }}">{{ shown }}</data><span class="unit">{{ unit }}</span>"#
 )]
-struct Number {
-    digits: Vec<Digits>,
-    unit: String,
+struct ListAmount<'a> {
+    exact: &'a str,
+    title: String,
+    shown: String,
+    unit: &'a str,
 }
 
-/// Groups of three, counted from the right.
-fn groups_of_three(digits: &str) -> Vec<String> {
-    let reversed: Vec<char> = digits.chars().rev().collect();
-    let groups = reversed.chunks(3).map(|three| three.iter().rev().collect());
-    let mut groups: Vec<String> = groups.collect();
-    groups.reverse();
-    groups
+/// An amount for a list's `td.num`, rounded down: `3,479.4437 ETH`. Never use it where somebody decides or compares.
+pub fn list_amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
+    let exact = ExactAmount::new(tokens, amount, asset);
+    let title = format!("{} {}", with_commas(&exact.number), exact.unit);
+    markup(&ListAmount { exact: &exact.number, title, shown: exact.rounded(), unit: &exact.unit })
 }
 
-fn grouped_integer(digits: &str) -> Vec<Digits> {
-    let groups = groups_of_three(digits).into_iter().enumerate();
-    groups.map(|(index, text)| Digits { class: if index == 0 { "p" } else { "" }, text }).collect()
-}
-
-/// All decimals, in groups, with trailing zeros in grey.
-fn decimals(fraction: &str) -> Vec<Digits> {
-    let mut remaining = fraction.trim_end_matches('0').len();
-    let mut digits = Vec::new();
-    for (index, group) in groups_of_three(fraction).into_iter().enumerate() {
-        let (solid, zeros) = group.split_at(remaining.min(group.len()));
-        remaining = remaining.saturating_sub(group.len());
-        let gap = if index == 0 { "p" } else { "" };
-        if !solid.is_empty() {
-            digits.push(Digits { class: gap, text: solid.to_owned() });
-        }
-        if !zeros.is_empty() {
-            let class = if solid.is_empty() && index > 0 { "z" } else { "p z" };
-            digits.push(Digits { class, text: zeros.to_owned() });
-        }
-    }
-    digits
-}
-
-fn quantity(
-    tokens: &Tokens,
-    amount: Amount,
-    asset: Asset,
-    write_fraction: fn(&str) -> Vec<Digits>,
-) -> Markup {
-    let Some(places) = tokens.decimals(asset) else {
-        let unit = format!("base units of {asset}");
-        return markup(&Number { digits: grouped_integer(&amount.to_string()), unit });
-    };
-    let text = amount.with_decimals(places);
-    let (integer, fraction) = text.split_once('.').unwrap_or((text.as_str(), ""));
-    let mut digits = grouped_integer(integer);
-    let fraction = write_fraction(fraction);
-    if !fraction.is_empty() {
-        digits.push(Digits { class: "p", text: ".".to_owned() });
-        digits.extend(fraction);
-    }
-    markup(&Number { digits, unit: asset.symbol() })
-}
-
-/// An amount with all decimals, for a page about it.
+/// An exact amount, for details and sentences: `3,479.44375177887803906 ETH`.
 pub fn full_amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
-    quantity(tokens, amount, asset, decimals)
+    let exact = ExactAmount::new(tokens, amount, asset);
+    plain(&format!("{} {}", with_commas(&exact.number), exact.unit))
 }
 
-/// An exact amount without trailing zeros, for lists.
-pub(super) fn amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
-    quantity(tokens, amount, asset, |fraction| {
-        let text = fraction.trim_end_matches('0').to_owned();
-        if text.is_empty() { Vec::new() } else { vec![Digits { class: "p", text }] }
-    })
+/// A value in hundredths of the reference currency, as whole units and rounded down: `28,864`.
+pub fn value(hundredths: Amount) -> String {
+    match hundredths.units().div_euclid(100) {
+        0 if !hundredths.is_zero() => "< 1".to_owned(),
+        units => with_commas(&units.to_string()),
+    }
 }
 
-/// What an amount is worth, in whole units of the currency and rounded down.
-pub(super) fn value(priced: &Valuation) -> Markup {
-    // The value is in hundredths of the currency.
-    let units = priced.value.units().div_euclid(100);
-    let digits = if units == 0 && !priced.value.is_zero() {
-        vec![Digits { class: "p", text: "< 1".to_owned() }]
-    } else {
-        grouped_integer(&units.to_string())
-    };
-    markup(&Number { digits, unit: priced.reference.to_string().to_uppercase() })
+/// `482,640`.
+pub fn count(number: u64) -> Markup {
+    plain(&with_commas(&number.to_string()))
 }
 
-pub(super) fn count(number: u64) -> Markup {
-    markup(&Number { digits: grouped_integer(&number.to_string()), unit: String::new() })
+// ---- Assets and networks ----
+
+/// The symbols and names of well-known tokens.
+const TOKEN_NAMES: [(&str, &str); 2] = [("USDC", "USD Coin"), ("USDT", "Tether")];
+
+/// `Ether`, `Tether on Tron`. Tokens and the coins of test networks always have their network.
+pub fn asset_name(asset: Asset) -> String {
+    let symbol = asset.symbol();
+    let network = asset.network();
+    // If several networks have this coin, the first one is its home.
+    let home = Network::ALL.into_iter().find(|network| network.symbol() == symbol);
+    let coin = home.and_then(Network::public_names).map(|names| names.coin);
+    let token = TOKEN_NAMES.into_iter().find(|(listed, _)| *listed == symbol);
+    let name = coin.or(token.map(|(_, name)| name)).unwrap_or(&symbol);
+    match asset.item() {
+        Some(item) => format!("{name} #{item} on {}", network_name(network)),
+        None if home == Some(network) => name.to_owned(),
+        None => format!("{name} on {}", network_name(network)),
+    }
 }
+
+/// `Ethereum`, `Litecoin regtest`.
+pub fn network_name(network: Network) -> String {
+    network.public_names().map_or_else(|| words(network.name()), |names| names.network.to_owned())
+}
+
+/// A link to a transaction in a block explorer, with the explorer's host as its text. Empty if the network has none.
+pub fn explorer_link(network: Network, transaction: &str) -> Markup {
+    let Some(names) = network.public_names() else { return plain("") };
+    let host = names.explorer.split('/').nth(2).unwrap_or_default();
+    link(&format!("{}{}", names.explorer, encoded(transaction)), host)
+}
+
+// ---- Addresses, ids and names ----
 
 #[derive(Template)]
 #[template(
@@ -122,13 +156,13 @@ struct AddressGroup {
     differs: bool,
 }
 
-/// The whole address in groups of four, for comparing. Its element needs the class `address`.
-pub(super) fn address(address: &str) -> Markup {
+/// The whole address in groups of four, without a button. Its element needs the class `address`.
+pub fn address(address: &str) -> Markup {
     compared_address(address, address)
 }
 
 /// The address in groups of four, with emphasis on those that `other` doesn't have at the same place.
-pub(super) fn compared_address(address: &str, other: &str) -> Markup {
+pub fn compared_address(address: &str, other: &str) -> Markup {
     let characters: Vec<char> = address.chars().collect();
     let others: Vec<char> = other.chars().collect();
     let mut others = others.chunks(4);
@@ -140,7 +174,51 @@ pub(super) fn compared_address(address: &str, other: &str) -> Markup {
 }
 
 #[derive(Template)]
-#[template(ext = "html", source = r#"<span class="cut">{{ text }}</span>"#)]
+#[template(
+    ext = "html",
+    source = r#"<span class="{{ class }}">{{ shown }}</span> <button type="button" class="copy" data-copy="{{ whole }}">Copy</button>"#
+)]
+struct Copyable<'a> {
+    class: &'static str,
+    shown: Markup,
+    whole: &'a str,
+}
+
+/// The whole address, with a button that copies it. Its gaps are styles, so selecting it also gives the bare address.
+pub fn copyable_address(whole: &str) -> Markup {
+    markup(&Copyable { class: "address", shown: address(whole), whole })
+}
+
+/// The end of an id or a hash, with a button that copies all of it.
+pub fn copyable_id(whole: &str) -> Markup {
+    markup(&Copyable { class: "id", shown: plain(&format!("…{}", short_id(whole))), whole })
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<svg class="qr" viewBox="-2 -2 {{ size }} {{ size }}" role="img" aria-label="QR code of the address" shape-rendering="crispEdges"><path d="{{ squares }}"/></svg>"#
+)]
+struct QrDrawing {
+    /// The width in squares, with the light margin that scanners need.
+    size: usize,
+    squares: String,
+}
+
+/// An address as a QR code. Empty if it is too long for one.
+pub fn qr_code(address: &str) -> Markup {
+    let Ok(code) = QrCode::new(address) else { return plain("") };
+    let colors = code.to_colors();
+    let mut squares = Vec::new();
+    for (y, row) in colors.chunks(code.width()).enumerate() {
+        let dark = row.iter().enumerate().filter(|(_, color)| **color == Color::Dark);
+        squares.extend(dark.map(|(x, _)| format!("M{x} {y}h1v1h-1z")));
+    }
+    markup(&QrDrawing { size: code.width().saturating_add(4), squares: squares.concat() })
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = r#"<span class="id">{{ text }}</span>"#)]
 struct Cut {
     text: String,
 }
@@ -174,7 +252,7 @@ pub fn short_id(id: &str) -> String {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"{% if label.is_empty() %}<span class="mono">{{ id }}</span>{% else %}<span class="label">{{ label }}</span>{% endif %}"#
+    source = r#"{% if label.is_empty() %}<span class="id">…{{ id }}</span>{% else %}{{ label }}{% endif %}"#
 )]
 struct Name<'a> {
     label: &'a str,
@@ -182,7 +260,7 @@ struct Name<'a> {
 }
 
 /// What people call something, or the end of its id.
-pub(super) fn name(label: &str, id: &str) -> Markup {
+pub fn name(label: &str, id: &str) -> Markup {
     markup(&Name { label, id: short_id(id) })
 }
 
@@ -200,7 +278,7 @@ pub fn person(id: &str, me: &str) -> String {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<a class="e{% if !is_cosigned %} new{% endif %}" href="/receipts/{{ position }}" title="{% if is_cosigned %}Cosigned by witnesses{% else %}Not yet cosigned by enough witnesses{% endif %}. Read it, and verify its receipt">{{ number }}</a>"#
+    source = r#"<a class="entry{% if !is_cosigned %} new{% endif %}" href="/receipts/{{ position }}" title="{% if is_cosigned %}Cosigned by witnesses{% else %}Not yet cosigned by enough witnesses{% endif %}. Read it, and verify its receipt">{{ number }}</a>"#
 )]
 struct EntryLink {
     position: u64,
@@ -209,43 +287,149 @@ struct EntryLink {
 }
 
 /// A log entry, with its receipt. Witnesses have cosigned the log up to `cosigned`.
-pub(super) fn entry(position: u64, cosigned: u64) -> Markup {
+pub fn entry(position: u64, cosigned: u64) -> Markup {
     markup(&EntryLink { position, is_cosigned: position <= cosigned, number: count(position) })
 }
 
-/// Each state has a shape and a word. Only what somebody must check has a colour.
+// ---- States, notices and figures ----
+
+/// The shape and colour of a state, a notice or a step.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Tone {
+    /// Done, and good.
+    Paid,
+    /// Machines work on it.
+    Going,
+    /// People must act, or it hasn't begun.
+    Waits,
+    /// Somebody must look at it.
+    Held,
+    /// Stopped or refused.
+    Stopped,
+    /// Ended without effect.
+    Ended,
+}
+
+impl Tone {
+    /// The class in the stylesheet.
+    pub const fn class(self) -> &'static str {
+        match self {
+            Self::Paid => "paid",
+            Self::Going => "going",
+            Self::Waits => "waits",
+            Self::Held => "held",
+            Self::Stopped => "stopped",
+            Self::Ended => "ended",
+        }
+    }
+}
+
 #[derive(Template)]
-#[template(
-    ext = "html",
-    source = r##"<span class="is {{ class }}"><svg class="m" aria-hidden="true"><use href="#{{ shape }}"/></svg>{{ word }}</span>"##
-)]
-struct State<'a> {
-    shape: &'static str,
-    /// The CSS class. `no`: blocked. `warn`: unusual.
+#[template(ext = "html", source = r#"<span class="state {{ class }}">{{ word }}</span>"#)]
+struct StateWord<'a> {
     class: &'static str,
     word: &'a str,
 }
 
-/// A state of a report's row.
-pub(super) fn state(name: &str) -> Markup {
-    let (shape, class) = match name {
-        "confirmed" | "credited" | "fulfilled" | "lifted" | "active" | "clear" | "sealed" => {
-            ("done", "")
-        }
+/// A state in the page's own words, such as `Frozen` or `3 h overdue`.
+pub fn state_as(tone: Tone, word: &str) -> Markup {
+    markup(&StateWord { class: tone.class(), word })
+}
+
+/// A state of a report's row, in the report's words. What is normal has no shape.
+pub fn state(name: &str) -> Markup {
+    let tone = match name {
+        "active" => return plain(&words(name)),
+        "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
         "approved" | "signing" | "signed" | "broadcast" | "confirming" | "checking"
-        | "committed" => ("half", ""),
-        "refuse" | "refused" | "rejected" | "cancelled" | "expired" | "abandoned" | "aborted"
-        | "stopped" | "vetoed" | "retired" => ("stop", ""),
-        "in-force" | "quarantined" | "compromised" => ("stop", "no"),
-        "failed" | "burnt" | "reorganised" => ("look", "warn"),
-        "unreachable" => ("lost", "warn"),
-        _ => ("wait", ""),
+        | "committed" => Tone::Going,
+        "failed" | "burnt" | "reorganised" | "unreachable" => Tone::Held,
+        "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
+        | "compromised" => Tone::Stopped,
+        "cancelled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
+        | "surrendered" => Tone::Ended,
+        _ => Tone::Waits,
     };
-    markup(&State { shape, class, word: &words(name) })
+    state_as(tone, &words(name))
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<div class="notice {{ class }}"><p><b>{{ lead }}</b> {{ rest }}</p></div>"#
+)]
+struct NoticeBox<'a> {
+    class: &'static str,
+    lead: &'a str,
+    rest: &'a str,
+}
+
+/// A box with a bold sentence and further ones. A template writes a notice with links or a button itself.
+pub fn notice(tone: Tone, lead: &str, rest: &str) -> Markup {
+    markup(&NoticeBox { class: tone.class(), lead, rest })
+}
+
+/// One of the numbers that lead a page.
+pub struct Figure {
+    pub title: String,
+    /// `None` if the number is normal.
+    pub tone: Option<Tone>,
+    pub number: String,
+    /// Such as `USD`. It may be empty.
+    pub unit: String,
+    /// The small line below the number.
+    pub note: Markup,
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<dl class="figures">{% for figure in figures %}<div><dt{% if let Some(tone) = figure.tone %} class="state {{ tone.class() }}"{% endif %}>{{ figure.title }}</dt><dd>{{ figure.number }} <small>{{ figure.unit }}</small></dd><dd>{{ figure.note }}</dd></div>{% endfor %}</dl>"#
+)]
+struct FigureRow<'a> {
+    figures: &'a [Figure],
+}
+
+/// Up to four numbers, the most important first.
+pub fn figures(figures: &[Figure]) -> Markup {
+    markup(&FigureRow { figures })
+}
+
+// ---- Words ----
+
+#[derive(Template)]
+#[template(ext = "html", source = "{{ text }}")]
+struct PlainText<'a> {
+    text: &'a str,
+}
+
+/// Escapes a text, for where markup is expected.
+pub fn plain(text: &str) -> Markup {
+    markup(&PlainText { text })
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = r#"<a href="{{ url }}">{{ text }}</a>"#)]
+struct TextLink<'a> {
+    url: &'a str,
+    text: &'a str,
+}
+
+pub fn link(url: &str, text: &str) -> Markup {
+    markup(&TextLink { url, text })
+}
+
+/// `awaiting-approval` becomes `Awaiting approval`.
+pub fn words(name: &str) -> String {
+    let mut words = name.replace(['-', '_'], " ");
+    if let Some(first) = words.get_mut(0..1) {
+        first.make_ascii_uppercase();
+    }
+    words
 }
 
 /// How much of `whole` is used, in thousandths. At most 1000.
-pub(super) fn thousandths(used: Amount, whole: Amount) -> u128 {
+pub fn thousandths(used: Amount, whole: Amount) -> u128 {
     let used = used.min(whole).units();
     let whole = whole.units();
     match used.checked_mul(1000) {
@@ -256,49 +440,58 @@ pub(super) fn thousandths(used: Amount, whole: Amount) -> u128 {
 }
 
 /// A part of a drawing's width, such as `21.32%`.
-pub(super) fn percent(part: u64, whole: u64) -> String {
+pub fn percent(part: u64, whole: u64) -> String {
     let share = part.saturating_mul(10_000).checked_div(whole).unwrap_or_default();
     format!("{}.{:02}%", share.div_euclid(100), share.rem_euclid(100))
 }
 
 /// `2 of 6 confirmations, about 40 min left`, while a transfer's or a deposit's row waits for more blocks.
-pub(super) fn confirmations(row: &Row) -> Option<String> {
+pub fn confirmations(row: &Row) -> Option<String> {
     let count = |column| row.get(column).as_u64();
     let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
     let left = count("final_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
     Some(format!("{} of {needed} confirmations{}", so_far.min(needed), left.unwrap_or_default()))
 }
 
-/// Something that isn't a state of a report, such as `3 h overdue`. `shape` is one of the symbols in `frame.html`.
-pub(super) fn badge(shape: &'static str, class: &'static str, word: &str) -> Markup {
-    markup(&State { shape, class, word })
-}
-
-/// `awaiting-approval` becomes `Awaiting approval`.
-pub(super) fn words(name: &str) -> String {
-    let mut words = name.replace(['-', '_'], " ");
-    if let Some(first) = words.get_mut(0..1) {
-        first.make_ascii_uppercase();
-    }
-    words
-}
+// ---- Times ----
 
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"<time{% if counts_down %} data-left{% endif %} datetime="{{ at }}">{{ words }}</time>"#
+    source = r#"<time{% if counts_down %} data-left{% endif %} datetime="{{ at }}" title="{{ title }}">{{ words }}</time>"#
 )]
 struct Time<'a> {
     counts_down: bool,
     at: &'a str,
+    title: String,
     words: String,
 }
 
-const MONTHS: [&str; 12] =
+impl<'a> Time<'a> {
+    /// `at` is a [`Timestamp`] as text.
+    fn new(at: &'a str, words: String) -> Self {
+        let title = format!("{}, {} UTC", date(at, ""), at.get(11..19).unwrap_or_default());
+        Self { counts_down: false, at, title, words }
+    }
+}
+
+/// A time for lists: `12 min ago`, `7 h ago`, and after two days `12 Nov`.
+pub fn ago(at: Timestamp, now: Timestamp) -> Markup {
+    let text = at.to_string();
+    let words = match seconds_between(at, now).div_euclid(60) {
+        0 if seconds_between(now, at) < 60 => "just now".to_owned(),
+        minutes @ 1..60 => format!("{minutes} min ago"),
+        minutes @ 60..2880 => format!("{} h ago", minutes.div_euclid(60)),
+        _ => date(&text, &now.to_string()),
+    };
+    markup(&Time::new(&text, words))
+}
+
+pub(super) const MONTHS: [&str; 12] =
     ["Jan", "Feb", "Mar", "Apr", "May", "Jun", "Jul", "Aug", "Sep", "Oct", "Nov", "Dec"];
 
-/// A time in UTC: `02:41`, `yesterday 17:20`, `12 Nov`.
-pub(super) fn time(at: Timestamp, now: Timestamp) -> Markup {
+/// A time for sentences, in UTC: `02:41`, `yesterday 17:20`, `12 Nov`.
+pub fn time(at: Timestamp, now: Timestamp) -> Markup {
     let text = at.to_string();
     let clock = text.get(11..16).unwrap_or_default();
     let words = match days_since_1970(now).checked_sub(days_since_1970(at)) {
@@ -306,11 +499,11 @@ pub(super) fn time(at: Timestamp, now: Timestamp) -> Markup {
         Some(1) => format!("yesterday {clock}"),
         Some(_) | None => date(&text, &now.to_string()),
     };
-    markup(&Time { counts_down: false, at: &text, words })
+    markup(&Time::new(&text, words))
 }
 
 /// A time with seconds, where the order matters.
-pub(super) fn exact_time(at: Timestamp, now: Timestamp) -> Markup {
+pub fn exact_time(at: Timestamp, now: Timestamp) -> Markup {
     let text = at.to_string();
     let clock = text.get(11..19).unwrap_or_default();
     let words = if days_since_1970(at) == days_since_1970(now) {
@@ -318,7 +511,7 @@ pub(super) fn exact_time(at: Timestamp, now: Timestamp) -> Markup {
     } else {
         format!("{} {clock}", date(&text, &now.to_string()))
     };
-    markup(&Time { counts_down: false, at: &text, words })
+    markup(&Time::new(&text, words))
 }
 
 /// A time with day and year, for paper.
@@ -326,7 +519,7 @@ pub fn full_time(at: Timestamp) -> Markup {
     exact_time(at, Timestamp::EPOCH)
 }
 
-pub(super) const fn days_since_1970(at: Timestamp) -> u64 {
+pub const fn days_since_1970(at: Timestamp) -> u64 {
     const MICROSECONDS_PER_DAY: u64 = 86_400_000_000;
     at.micros().div_euclid(MICROSECONDS_PER_DAY)
 }
@@ -343,7 +536,7 @@ fn date(at: &str, now: &str) -> String {
 }
 
 /// `3 h 12 min left`. The page's script updates it.
-pub(super) fn time_left(until: &str, now: Timestamp) -> Markup {
+pub fn time_left(until: &str, now: Timestamp) -> Markup {
     let words = match until.parse::<Timestamp>() {
         Ok(until) => match seconds_between(now, until) {
             0 => "time is over".to_owned(),
@@ -351,16 +544,16 @@ pub(super) fn time_left(until: &str, now: Timestamp) -> Markup {
         },
         Err(_) => until.to_owned(),
     };
-    markup(&Time { counts_down: true, at: until, words })
+    markup(&Time { counts_down: true, ..Time::new(until, words) })
 }
 
 /// 0 if `until` is before `from`.
-pub(super) const fn seconds_between(from: Timestamp, until: Timestamp) -> u64 {
+pub const fn seconds_between(from: Timestamp, until: Timestamp) -> u64 {
     until.micros().saturating_sub(from.micros()).div_euclid(1_000_000)
 }
 
 /// Writes a duration in at most two units, such as `3 h 12 min`.
-pub(super) fn duration(seconds: u64) -> String {
+pub fn duration(seconds: u64) -> String {
     let days = seconds.div_euclid(86_400);
     let hours = seconds.div_euclid(3600).rem_euclid(24);
     let minutes = seconds.div_euclid(60).rem_euclid(60);
@@ -375,7 +568,6 @@ pub(super) fn duration(seconds: u64) -> String {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use strongroom_domain::Network;
 
     use super::*;
 
@@ -393,50 +585,53 @@ mod tests {
     }
 
     #[test]
-    fn an_amount_is_copied_without_gaps() {
+    fn lists_round_amounts_down_and_details_do_not() {
         let tokens = Tokens::default();
         let asset = Network::LITECOIN.native_asset();
         for (units, full, short) in [
-            (85_000_000, "0.85000000LTC", "0.85LTC"),
-            (123_456_700_000_000, "1234567.00000000LTC", "1234567LTC"),
-            (1, "0.00000001LTC", "0.00000001LTC"),
-            (0, "0.00000000LTC", "0LTC"),
+            (85_000_000, "0.85 LTC", "0.8500LTC"),
+            (123_456_799_999_999, "1,234,567.99999999 LTC", "1,234,567.9999LTC"),
+            (10_000_000_000, "100 LTC", "100.0000LTC"),
+            (999_999, "0.00999999 LTC", "0.009999LTC"),
+            (1, "0.00000001 LTC", "&lt; 0.000001LTC"),
+            (0, "0 LTC", "0.0000LTC"),
         ] {
             assert_eq!(text(&full_amount(&tokens, Amount::new(units), asset)), full);
-            assert_eq!(text(&amount(&tokens, Amount::new(units), asset)), short);
+            let listed = list_amount(&tokens, Amount::new(units), asset);
+            assert_eq!(text(&listed), short);
+            assert!(listed.0.contains(&format!("title=\"{full}\"")), "{}", listed.0);
         }
         let unknown = "polygon/usdc".parse().unwrap();
-        let shown = text(&amount(&tokens, Amount::new(2_500_000), unknown));
-        assert_eq!(shown, "2500000base units of polygon/usdc");
+        let shown = text(&list_amount(&tokens, Amount::new(2_500_000), unknown));
+        assert_eq!(shown, "2,500,000base units of polygon/usdc");
     }
 
     #[test]
     fn a_value_is_in_whole_units_and_never_rounded_up() {
-        for (cents, shown) in [(0, "0USD"), (99, "&lt; 1USD"), (7_004_899, "70048USD")] {
-            let priced = Valuation {
-                reference: "usd".to_owned().try_into().unwrap(),
-                minor_units: Amount::new(1),
-                at: Timestamp::EPOCH,
-                value: Amount::new(cents),
-            };
-            assert_eq!(text(&value(&priced)), shown);
+        for (cents, shown) in [(0, "0"), (99, "< 1"), (7_004_899, "70,048")] {
+            assert_eq!(value(Amount::new(cents)), shown);
         }
     }
 
-    /// Trailing zeros are grey.
     #[test]
-    fn decimals_are_grouped_from_the_right() {
-        let digits = |fraction| -> Vec<_> {
-            decimals(fraction).into_iter().map(|part| (part.class, part.text)).collect()
-        };
-        let part = |class, text: &str| (class, text.to_owned());
-        assert_eq!(digits("85000000"), [part("p", "85"), part("z", "000"), part("z", "000")]);
-        assert_eq!(
-            digits("00004120"),
-            [part("p", "00"), part("", "004"), part("", "12"), part("p z", "0")]
-        );
-        assert_eq!(digits("000000"), [part("p z", "000"), part("z", "000")]);
-        assert!(digits("").is_empty());
+    fn an_asset_has_its_network_where_it_could_be_mistaken() {
+        for (asset, shown) in [
+            ("ethereum/eth", "Ether"),
+            ("arbitrum/eth", "Ether on Arbitrum"),
+            ("ethereum-dev/eth", "Ether on Ethereum dev"),
+            ("ethereum/btc", "Bitcoin on Ethereum"),
+            ("tron/usdt", "Tether on Tron"),
+            ("bsc/cake", "CAKE on BNB Chain"),
+        ] {
+            assert_eq!(asset_name(asset.parse().unwrap()), shown);
+        }
+    }
+
+    #[test]
+    fn only_main_networks_link_to_an_explorer() {
+        let shown = explorer_link(Network::ETHEREUM, "0x30/..").0;
+        assert_eq!(shown, "<a href=\"https://etherscan.io/tx/0x30%2F..\">etherscan.io</a>");
+        assert_eq!(explorer_link(Network::ETHEREUM_DEV, "0x30").0, "");
     }
 
     #[test]
@@ -480,16 +675,19 @@ mod tests {
 
     #[test]
     fn an_entry_says_whether_witnesses_have_cosigned_it() {
-        assert!(entry(7, 7).0.starts_with("<a class=\"e\" href=\"/receipts/7\""));
-        assert!(entry(8, 7).0.starts_with("<a class=\"e new\" "));
-        assert_eq!(text(&entry(482_640, 0)), "482640");
+        assert!(entry(7, 7).0.starts_with("<a class=\"entry\" href=\"/receipts/7\""));
+        assert!(entry(8, 7).0.starts_with("<a class=\"entry new\" "));
+        assert_eq!(text(&entry(482_640, 0)), "482,640");
     }
 
     #[test]
     fn a_state_has_a_shape_and_a_word() {
         let shown = state("awaiting-approval").0;
-        assert!(shown.contains("#wait") && shown.ends_with("Awaiting approval</span>"), "{shown}");
-        assert!(state("in-force").0.contains("class=\"is no\""));
+        assert!(
+            shown.contains("state waits") && shown.ends_with("Awaiting approval</span>"),
+            "{shown}"
+        );
+        assert!(state("in-force").0.contains("state stopped"));
         assert!(state("<b>").0.ends_with("&lt;b&gt;</span>"));
     }
 
@@ -505,6 +703,8 @@ mod tests {
             assert_eq!(text(&time(at(then), now)), short);
             assert_eq!(text(&exact_time(at(then), now)), exact);
         }
+        assert_eq!(text(&ago(at("2026-11-26T02:41:09.000000Z"), now)), "30 min ago");
+        assert_eq!(text(&ago(at("2026-11-25T17:20:00.000000Z"), now)), "9 h ago");
         assert_eq!(text(&full_time(now)), "26 Nov 2026 03:12:07");
     }
 
@@ -522,7 +722,7 @@ mod tests {
     fn ids_are_shown_by_their_end() {
         let id = "019ac0d2-41e6-7d3a-9a77-04b219c5ef84";
         assert_eq!(short_id(id), "19c5ef84");
-        assert_eq!(text(&name("", id)), "19c5ef84");
+        assert_eq!(text(&name("", id)), "…19c5ef84");
         assert_eq!(text(&name("Main treasury", id)), "Main treasury");
         assert_eq!(person(id, id), "you");
         assert_eq!(person(id, ""), "person …19c5ef84");

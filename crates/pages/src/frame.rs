@@ -20,12 +20,13 @@ use strongroom_api::{
     rest::{Problem, ServerAddress, Shared},
 };
 use strongroom_domain::{PersonId, State, Timestamp, Tokens, charter::Role};
-use strongroom_projections::Row;
+use strongroom_projections::{CLIENTS, Row, WALLETS};
 
 use crate::{
     PAGES,
     escape::{Markup, markup},
     format::{entry, exact_time, person},
+    list::{Named, datalist},
 };
 
 /// A request for a page: the person who sent it, and what every page shows.
@@ -47,6 +48,9 @@ pub(super) struct PageContext {
     pub(super) uri: Uri,
     /// Empty if the person may not read who has which rights.
     pub(super) names: Names,
+    /// The clients and wallets that an officer can freeze by name. Empty for other people.
+    freezable_clients: Vec<Named>,
+    freezable_wallets: Vec<Named>,
     address: ServerAddress,
     /// The path in [`PAGES`].
     path: String,
@@ -70,8 +74,10 @@ impl FromRequestParts<Shared> for PageContext {
         let may_read_names = authorisation.permits(&caller, "read-people");
         let names = if may_read_names { application.names().await } else { Names::new() };
         let path = parts.extensions.get::<MatchedPath>();
-        Ok(Self {
+        let mut context = Self {
             names,
+            freezable_clients: Vec::new(),
+            freezable_wallets: Vec::new(),
             now: clock::now(),
             tokens: application.bus().read(State::tokens),
             cosigned: application.checkpoint().map_or(0, |newest| newest.head.size),
@@ -83,7 +89,13 @@ impl FromRequestParts<Shared> for PageContext {
             application,
             caller,
             proposals,
-        })
+        };
+        // Freezing must work without the reports, too. Then the dialog takes ids.
+        if context.caller.roles.contains(&Role::Officer) && context.behind.is_none() {
+            context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
+            context.freezable_wallets = context.named(&WALLETS).await.unwrap_or_default();
+        }
+        Ok(context)
     }
 }
 
@@ -135,16 +147,17 @@ impl PageContext {
         let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
         let head = self.application.log_head().position;
         let as_of = AsOf { time: exact_time(self.now, self.now), entry: self.entry(head), head };
+        // The numbers of things that wait for the person, and for anybody.
+        let counts = [("/approvals", self.to_answer.len()), ("/security", alarms)];
+        let freeze = self.caller.roles.contains(&Role::Officer).then(|| FreezeDialog {
+            clients: datalist("freezable-clients", &self.freezable_clients),
+            wallets: datalist("freezable-wallets", &self.freezable_wallets),
+        });
         let navigation = Navigation {
-            // What waits for the person, and for anybody.
-            sections: sections(
-                &self.path,
-                &[("Approvals", self.to_answer.len()), ("Security", alarms)],
-                &self.address,
-            ),
-            tabs: tabs(&self.path),
+            sections: sections(&self.path, &counts, &self.address),
+            has_search: self.address.serves("Custody"),
             person: self.name(&self.me()),
-            is_officer: self.caller.roles.contains(&Role::Officer),
+            freeze: freeze.as_ref().map(markup),
             as_of: Some(markup(&as_of)),
             behind: self.behind.clone(),
         };
@@ -156,7 +169,7 @@ impl PageContext {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"{{ time }} UTC {{ entry }} <span role="status" data-entry="{{ head }}"></span>"#
+    source = r#"{{ time }} UTC, log entry {{ entry }} <span role="status" data-entry="{{ head }}"></span>"#
 )]
 struct AsOf {
     time: Markup,
@@ -175,13 +188,28 @@ pub struct Page {
     main: Markup,
 }
 
+#[derive(Template)]
+#[template(path = "freeze-dialog.html")]
+struct FreezeDialog {
+    clients: Markup,
+    wallets: Markup,
+}
+
+#[derive(Default)]
 struct Navigation {
-    sections: Vec<Link>,
-    tabs: Vec<Link>,
+    sections: Vec<NavigationSection>,
+    /// Whether this address serves `/search`. The CSP lets no form go to another one.
+    has_search: bool,
     person: String,
-    is_officer: bool,
+    /// The dialog with which officers freeze.
+    freeze: Option<Markup>,
     as_of: Option<Markup>,
     behind: Option<String>,
+}
+
+struct NavigationSection {
+    link: Link,
+    tabs: Vec<Link>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -204,23 +232,30 @@ fn links(pages: impl Iterator<Item = (&'static str, &'static str)>, here: &str) 
     links
 }
 
-/// `path` is where the person is, as in [`PAGES`]. A section's own address shows only this section.
-fn sections(path: &str, counts: &[(&str, usize)], address: &ServerAddress) -> Vec<Link> {
-    let here = PAGES.iter().find(|page| page.path == path).map_or("", |page| page.section);
+/// `path` is where the person is, and `counts` has paths, both as in [`PAGES`]. A section's own address shows only this
+/// section.
+fn sections(
+    path: &str,
+    counts: &[(&str, usize)],
+    address: &ServerAddress,
+) -> Vec<NavigationSection> {
+    let here = PAGES.iter().find(|page| page.path == path);
     let pages =
         PAGES.iter().filter(|page| address.section.is_empty() || address.serves(page.section));
-    let mut sections = links(pages.map(|page| (page.section, page.path)), here);
-    for link in &mut sections {
-        let count = counts.iter().find(|(section, _)| *section == link.name);
-        link.count = count.map_or(0, |(_, count)| *count);
-    }
-    sections
-}
-
-fn tabs(path: &str) -> Vec<Link> {
-    let Some(here) = PAGES.iter().find(|page| page.path == path) else { return Vec::new() };
-    let pages = PAGES.iter().filter(|page| page.section == here.section);
-    links(pages.map(|page| (page.tab, page.path)), here.tab)
+    let section_links =
+        links(pages.map(|page| (page.section, page.path)), here.map_or("", |page| page.section));
+    let with_tabs = |mut link: Link| {
+        let tab_here = here.filter(|_| link.is_here).map_or("", |page| page.tab);
+        let own_pages = PAGES.iter().filter(|page| page.section == link.name);
+        let mut tabs = links(own_pages.map(|page| (page.tab, page.path)), tab_here);
+        for tab in &mut tabs {
+            let count = counts.iter().find(|(counted, _)| *counted == tab.path);
+            tab.count = count.map_or(0, |(_, count)| *count);
+        }
+        link.count = tabs.iter().map(|tab| tab.count).sum();
+        NavigationSection { link, tabs }
+    };
+    section_links.into_iter().map(with_tabs).collect()
 }
 
 impl Page {
@@ -239,20 +274,19 @@ impl Page {
         here: &str,
         me: PersonId,
     ) -> Self {
+        let link = Link { name: "Compliance", path: "/", is_here: true, count: 0 };
+        let tabs = links(section_paths.iter().copied(), here);
         let navigation = Navigation {
-            sections: links(section_paths.iter().copied(), here),
-            tabs: Vec::new(),
+            sections: vec![NavigationSection { link, tabs }],
             person: person(&me.to_string(), ""),
-            is_officer: false,
-            as_of: None,
-            behind: None,
+            ..Navigation::default()
         };
         let title = title.to_owned();
         let main = markup(main);
         Self { title, navigation: Some(navigation), is_narrow: false, main }
     }
 
-    /// For texts and forms: at most 46 rem wide.
+    /// For texts and forms: at most 44 rem wide.
     #[must_use]
     pub fn narrow(self) -> Self {
         Self { is_narrow: true, ..self }
@@ -355,11 +389,9 @@ async fn error_page(response: Response, uri: &Uri, address: Option<&ServerAddres
     }
     let navigation = address.map(|address| Navigation {
         sections: sections("", &[], address),
-        tabs: Vec::new(),
+        has_search: address.serves("Custody"),
         person: "Your keys".to_owned(),
-        is_officer: false,
-        as_of: None,
-        behind: None,
+        ..Navigation::default()
     });
     let title = problem.title.clone();
     let main = markup(&problem);
@@ -372,14 +404,13 @@ mod tests {
 
     #[test]
     fn the_navigation_says_where_one_is() {
-        let names = |links: &[Link]| -> Vec<_> {
-            links.iter().filter(|link| link.is_here).map(|link| link.name).collect()
-        };
-        let counts = [("Approvals", 3)];
+        let counts = [("/approvals", 3)];
         let sections = sections("/withdrawals/{id}", &counts, &ServerAddress::only(crate::offers));
-        assert_eq!(names(&sections), ["Custody"]);
-        assert_eq!(names(&tabs("/withdrawals/{id}")), ["Withdrawals"]);
-        let approvals = sections.iter().find(|link| link.name == "Approvals").unwrap();
+        let links =
+            || sections.iter().flat_map(|section| [&section.link].into_iter().chain(&section.tabs));
+        let here: Vec<_> = links().filter(|link| link.is_here).map(|link| link.name).collect();
+        assert_eq!(here, ["Custody", "Withdrawals"]);
+        let approvals = links().find(|link| link.name == "Approvals").unwrap();
         assert_eq!((approvals.path, approvals.count), ("/approvals", 3));
     }
 

@@ -1,141 +1,123 @@
-//! `/security/freezes`: what officers have stopped, and how a quorum lets it continue.
+//! The freezes and quarantines that `/security` shows, and how a quorum lifts them.
 
-use askama::Template;
+use std::collections::BTreeSet;
+
 use serde_json::{Value, json};
-use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::Timestamp;
-use strongroom_projections::{FREEZES, Filter, KEYS, Row, SIGNERS};
+use strongroom_api::failure::Failure;
+use strongroom_domain::{freeze::FreezeScope, labels::Labelled};
+use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
     approvals::agreed,
-    escape::{Markup, markup},
-    format::{short_id, state, time},
-    frame::{Page, PageContext},
-    security::signer_name,
+    escape::Markup,
+    format::{ago, link, plain, short_id, words},
+    frame::PageContext,
+    security::{readable_rows, signer_name},
 };
 
-#[derive(Template)]
-#[template(path = "freezes.html")]
-struct Freezes {
-    stopped: Vec<Stopped>,
-    filter: Markup,
-    lines: Vec<Line>,
-    next: Option<String>,
-}
-
 /// Something that continues only if a quorum agrees.
-struct Stopped {
-    what: String,
-    reason: String,
-    person: String,
-    since: Markup,
-    release: Markup,
+pub(super) struct Stopped {
+    pub(super) name: Markup,
+    pub(super) reason: String,
+    /// Who stopped it. Empty if the report doesn't say.
+    pub(super) person: String,
+    pub(super) since: Markup,
+    pub(super) release: Release,
 }
 
-struct Line {
-    covers: String,
-    reason: String,
-    state: Markup,
-    person: String,
-    set: Markup,
-    entry: Markup,
-    lifted: Option<Markup>,
+/// The proposal that ends a freeze or a quarantine.
+pub(super) struct Release {
+    pub(super) kind: &'static str,
+    /// The proposal's content, in JSON.
+    pub(super) question: String,
+    /// A link to the open proposal, which says how many have agreed.
+    pub(super) proposal: Option<Markup>,
+    pub(super) can_propose: bool,
 }
 
-/// The form that asks a quorum to end a freeze or a quarantine, or a link to the open proposal.
-#[derive(Template)]
-#[template(path = "release.html")]
-struct Release<'a> {
-    /// The kind of the proposal, and its content in JSON.
-    kind: &'static str,
-    question: String,
-    what: &'a str,
-    /// The open proposal, and how many have agreed.
-    open_proposal: Option<(&'a str, String)>,
-    can_ask: bool,
+impl Release {
+    /// `question` is what the log has for a proposal of this kind.
+    fn new(context: &PageContext, kind: &'static str, question: &Value) -> Self {
+        let mut proposals = context.proposals.iter();
+        let open_row = proposals.find(|row| row.get("subject").get(kind) == Some(question));
+        let proposal = open_row.map(|row| {
+            let url = format!("/approvals/{}", row.text("proposal"));
+            link(&url, &format!("Lift it: {}", agreed(row)))
+        });
+        let can_propose = context.may(&format!("propose-{kind}"));
+        Self { kind, question: question.to_string(), proposal, can_propose }
+    }
 }
 
-/// The most freezes in force, quarantined keys and signers that are shown.
-const MAX_STOPPED: u32 = 100;
-
-pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&FREEZES).await?;
-    let freezes =
-        context.newest(&FREEZES, Filter::equals("state", "in-force"), MAX_STOPPED).await?;
-    let signers = context.newest(&SIGNERS, Filter::default(), MAX_STOPPED).await?;
-    let keys = context.newest(&KEYS, Filter::equals("state", "quarantined"), MAX_STOPPED).await?;
+/// Describes the freezes in force, and the signers and keys in quarantine.
+pub(super) async fn stopped(
+    context: &PageContext,
+    freezes: &[Row],
+    signers: &[Row],
+) -> Result<Vec<Stopped>, Failure> {
+    let keys = readable_rows(context, &KEYS, Filter::equals("state", "quarantined")).await?;
     let quarantined = signers.iter().filter(|row| !row.get("quarantined_by").is_null());
-    let stopped = freezes
+    freezes
         .iter()
-        .map(|row| freeze(&context, row))
-        .chain(quarantined.map(|row| signer(&context, row)))
-        .chain(keys.iter().map(|row| key(&context, row)));
-    let page = Freezes {
-        stopped: stopped.collect::<Result<_, _>>()?,
-        filter: listing.filter,
-        lines: listing.rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?,
-        next: listing.next,
+        .map(|row| freeze(context, row))
+        .chain(quarantined.map(|row| signer(context, row)))
+        .chain(keys.iter().map(|row| key(context, row)))
+        .collect()
+}
+
+/// Reads what is frozen from memory, so that a report which lags can't hide it. Empty if the person may not read freezes.
+pub(super) fn frozen_scopes(context: &PageContext) -> BTreeSet<FreezeScope> {
+    if !context.may("read-freezes") {
+        return BTreeSet::new();
+    }
+    let bus = context.application.bus();
+    bus.read(|state| state.freezes.standing().map(|(_, frozen)| frozen.scope.clone()).collect())
+}
+
+/// The label of the client or wallet that a freeze covers, or the report's words.
+pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
+    let labelled = match row.read::<FreezeScope>("scope") {
+        Ok(FreezeScope::Client(id)) => Labelled::Client(id),
+        Ok(FreezeScope::Wallet(id)) => Labelled::Wallet(id),
+        Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
+        Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
     };
-    Ok(context.page("Freezes", &page))
+    let bus = context.application.bus();
+    let label = bus.read(|state| state.labels.of(labelled).map(ToString::to_string));
+    label.unwrap_or_else(|| format!("{} …{}", words(labelled.kind()), short_id(row.text("covers"))))
 }
 
 fn freeze(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    let what = row.text("covers").to_owned();
+    let name = frozen_name(context, row);
     Ok(Stopped {
+        name: match row.read::<FreezeScope>("scope")? {
+            FreezeScope::Client(id) => link(&format!("/clients/{id}"), &name),
+            FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
+            FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
+        },
         reason: row.text("reason").to_owned(),
         person: context.person(row.text("set_by")),
-        since: time(row.read("set_at")?, context.now),
-        release: release(context, "unfreeze", &json!({ "freeze": row.get("freeze") }), &what),
-        what,
+        since: ago(row.read("set_at")?, context.now),
+        release: Release::new(context, "unfreeze", &json!({ "freeze": row.get("freeze") })),
     })
 }
 
 fn signer(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    let what = signer_name(row, "label");
-    let question = json!({ "signer": row.get("signer") });
     Ok(Stopped {
+        name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
         reason: row.text("quarantined_reason").to_owned(),
         person: context.person(row.text("quarantined_by")),
-        since: time(row.read("changed_at")?, context.now),
-        release: release(context, "release-signer", &question, &what),
-        what,
+        since: ago(row.read("changed_at")?, context.now),
+        release: Release::new(context, "release-signer", &json!({ "signer": row.get("signer") })),
     })
 }
 
 fn key(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    let what = format!("key …{}", short_id(row.text("key")));
     Ok(Stopped {
+        name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
         reason: row.text("reason").to_owned(),
         person: String::new(),
-        since: time(row.read("changed_at")?, context.now),
-        release: release(context, "release-key", &json!({ "key": row.get("key") }), &what),
-        what,
-    })
-}
-
-/// `question` is what the log has for a proposal of this kind.
-fn release(context: &PageContext, kind: &'static str, question: &Value, what: &str) -> Markup {
-    let mut proposals = context.proposals.iter();
-    let open_proposal =
-        proposals.find(|proposal| proposal.get("subject").get(kind) == Some(question));
-    markup(&Release {
-        kind,
-        question: question.to_string(),
-        what,
-        open_proposal: open_proposal.map(|proposal| (proposal.text("proposal"), agreed(proposal))),
-        can_ask: context.may(&format!("propose-{kind}")),
-    })
-}
-
-fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
-    let lifted: Option<Timestamp> = row.read("lifted_at")?;
-    Ok(Line {
-        covers: row.text("covers").to_owned(),
-        reason: row.text("reason").to_owned(),
-        state: state(row.text("state")),
-        person: context.person(row.text("set_by")),
-        set: time(row.read("set_at")?, context.now),
-        entry: context.entry(row.position()),
-        lifted: lifted.map(|at| time(at, context.now)),
+        since: ago(row.read("changed_at")?, context.now),
+        release: Release::new(context, "release-key", &json!({ "key": row.get("key") })),
     })
 }

@@ -9,23 +9,27 @@
 //!
 //! # Where to start
 //!
-//! To add a page, write a template in `templates/`, and a function that returns it in the frame, as `deposits.rs`
-//! does. List it in `PAGES`, and its path beside its operation in `api/src/rest/operations.rs`.
+//! `docs/develop/add-a-page.md` says how to add a page, and `deposits.rs` is the model.
 //!
 //! - [`frame`]: what all pages share, and how an error becomes a page.
 //! - [`escape`]: why no label can become markup.
 //! - [`format`](mod@format): amounts, times and ids for people.
+//! - [`list`]: the filters of lists.
 
 mod address;
 mod approvals;
 pub mod assets;
 mod chart;
 mod clearances;
+mod client;
+mod client_statement;
 mod clients;
 mod compliance;
 mod day;
 mod decisions;
+mod deposit;
 mod deposits;
+mod destinations;
 mod drills;
 pub mod escape;
 mod exports;
@@ -33,13 +37,18 @@ pub mod format;
 pub mod frame;
 mod freezes;
 mod limits;
-mod list;
+pub mod list;
+mod log;
+mod new_wallet;
 mod new_withdrawal;
 mod observers;
 mod overview;
+mod people;
+mod policy;
+mod policy_change;
+mod policy_text;
 mod queue;
 mod receipts;
-mod refusals;
 mod regulator;
 mod reserves;
 mod search;
@@ -54,7 +63,6 @@ mod withdrawals;
 mod worth;
 
 pub use address::{offers, serve_own_sections};
-pub use decisions::open_payment;
 pub use frame::finish_pages;
 
 use axum::{
@@ -66,7 +74,8 @@ use strongroom_api::rest::Shared;
 struct PageRoute {
     /// Its section's name in the main navigation. Empty if the navigation doesn't have the page.
     section: &'static str,
-    /// Its tab's name in the section's navigation. The tab links to the first page with this name.
+    /// Its tab's name in the section's navigation. The tab links to the first page with this name. Empty if
+    /// the page has no tab.
     tab: &'static str,
     path: &'static str,
     handler: fn() -> MethodRouter<Shared>,
@@ -88,30 +97,37 @@ static PAGES: &[PageRoute] = &[
     page("Custody", "Withdrawals", "/withdrawals/new", || get(new_withdrawal::page)),
     page("Custody", "Withdrawals", "/withdrawals/{id}", || get(withdrawal::page)),
     page("Custody", "Deposits", "/deposits", || get(deposits::page)),
+    page("Custody", "Deposits", "/deposits/{id}", || get(deposit::page)),
     page("Custody", "Clients", "/clients", || get(clients::list)),
-    page("Custody", "Clients", "/clients/{id}", || get(clients::client)),
+    page("Custody", "Clients", "/clients/new", || get(clients::new_client)),
+    page("Custody", "Clients", "/clients/{id}", || get(client::page)),
+    page("Custody", "Clients", "/clients/{id}/statement", || get(client_statement::page)),
     page("Custody", "Wallets", "/wallets", || get(wallets::list)),
+    page("Custody", "Wallets", "/wallets/new", || get(new_wallet::page)),
     page("Custody", "Wallets", "/wallets/{id}", || get(wallets::wallet)),
-    page("Custody", "Search", "/search", || get(search::page)),
-    page("Approvals", "Pending", "/approvals", || get(approvals::list)),
-    page("Approvals", "Pending", "/approvals/{proposal}", || get(approvals::proposal)),
+    page("Custody", "", "/search", || get(search::page)),
+    page("Approvals", "To approve", "/approvals", || get(approvals::list)),
+    page("Approvals", "To approve", "/approvals/{proposal}", || get(approvals::proposal)),
     page("Approvals", "Time locks", "/queue", || get(queue::page)),
     page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),
-    page("Security", "Overview", "/security", || get(security::page)),
-    page("Security", "Refusals", "/security/refusals", || get(refusals::page)),
-    page("Security", "Freezes", "/security/freezes", || get(freezes::page)),
+    page("Rules", "Policy", "/policy", || get(policy::page)),
+    page("Rules", "Policy", "/policy/change", || get(policy_change::page)),
+    page("Rules", "Destinations", "/destinations", || get(destinations::page)),
+    page("Rules", "People", "/people", || get(people::list)),
+    page("Rules", "People", "/people/{id}", || get(people::person)),
+    page("Security", "Status", "/security", || get(security::page)),
+    page("Security", "Log", "/security/log", || get(log::page)),
     page("Security", "Sign-ins", "/security/sign-ins", || get(sign_ins::page)),
     page("Security", "Visits", "/security/visits", || get(visits::page)),
     page("Security", "Recovery drills", "/security/drills", || get(drills::page)),
-    page("Compliance", "Overview", "/compliance", || get(compliance::page)),
-    page("Compliance", "Overview", "/compliance/controls/{id}", || get(compliance::control)),
+    page("Compliance", "Controls", "/compliance", || get(compliance::page)),
+    page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),
     page("Compliance", "Clearances", "/compliance/clearances", || get(clearances::page)),
-    page("Compliance", "Clearances", "/compliance/clearances/new", || get(decisions::clearance)),
     page("Compliance", "Clearances", "/compliance/standings/new", || get(decisions::standing)),
     page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
     page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
     page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),
-    page("Compliance", "For regulators", "/compliance/report", || get(regulator::page)),
+    page("Compliance", "Reports", "/compliance/report", || get(regulator::page)),
     // All sections link to entries of the log.
     page("", "", "/receipts", || get(receipts::files)),
     page("", "", "/receipts/{position}", || get(receipts::entry)),

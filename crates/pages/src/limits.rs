@@ -8,7 +8,7 @@ use strongroom_domain::{Amount, Asset, ClientId, Tokens};
 
 use crate::{
     escape::{Markup, markup},
-    format::{amount, count, duration, short_id, thousandths, words},
+    format::{count, duration, list_amount, plain, short_id, thousandths, value, words},
     frame::PageContext,
 };
 
@@ -17,6 +17,8 @@ use crate::{
 struct Limits {
     lines: Vec<Line>,
     left_out: usize,
+    /// There are so many clients and destinations that the server hasn't looked at all.
+    is_partial: bool,
 }
 
 struct Line {
@@ -38,7 +40,7 @@ impl Limits {
         lines.sort_by_key(|line| Reverse((line.is_near(), line.share)));
         let left_out = lines.len().saturating_sub(MAX_LINES);
         lines.truncate(MAX_LINES);
-        Self { lines, left_out }
+        Self { lines, left_out, is_partial: false }
     }
 }
 
@@ -46,8 +48,6 @@ impl Limits {
 const MAX_LINES: usize = 10;
 /// The used part of a limit from which on a person should look at it. In thousandths.
 const NEARLY_FULL: u128 = 900;
-/// Decimal places of a currency.
-const CURRENCY_DECIMALS: u8 = 2;
 
 impl Line {
     fn new(context: &PageContext, limit: &LimitUsed) -> Result<Self, Failure> {
@@ -66,7 +66,7 @@ impl Line {
             |_| Failure::Corrupt(format!("the use of the limit {} is damaged", limit.rule));
         let used: Amount = limit.used.parse().map_err(damaged)?;
         let most: Amount = limit.most.parse().map_err(damaged)?;
-        let shown = |value| quantity(tokens, value, &limit.unit);
+        let shown = |amount| quantity(tokens, amount, &limit.unit);
         Ok(Self {
             rule: limit.rule.clone(),
             whose,
@@ -87,26 +87,19 @@ impl Line {
     }
 }
 
-#[derive(Template)]
-#[template(ext = "html", source = "{{ value }} <span class=\"u\">{{ currency }}</span>")]
-struct Money {
-    value: String,
-    currency: String,
-}
-
 /// The unit is an asset, a currency or `transfers`.
-fn quantity(tokens: &Tokens, value: Amount, unit: &str) -> Markup {
+fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
     if let Ok(asset) = unit.parse::<Asset>() {
-        return amount(tokens, value, asset);
+        return list_amount(tokens, amount, asset);
     }
     if unit == "transfers" {
-        return count(u64::try_from(value.units()).unwrap_or(u64::MAX));
+        return count(u64::try_from(amount.units()).unwrap_or(u64::MAX));
     }
-    markup(&Money { value: value.with_decimals(CURRENCY_DECIMALS), currency: unit.to_uppercase() })
+    plain(&format!("{} {}", value(amount), unit.to_uppercase()))
 }
 
 /// The limits at which a person should look first. `None` if the policy has no limits, or if the person may not read
-/// them.
+/// them. Without a client, unused limits are left out.
 pub(super) fn limits(
     context: &PageContext,
     client: Option<ClientId>,
@@ -117,10 +110,15 @@ pub(super) fn limits(
     let mut used_limits = context.application.limits_used(client)?;
     if let Some(client) = client.map(|client| client.to_string()) {
         used_limits.retain(|limit| limit.subject.as_ref() == Some(&client));
+    } else {
+        // Each wallet and client has a line for each limit, also in assets that it never holds.
+        used_limits.retain(|limit| limit.used != "0" || limit.is_incomplete);
     }
     let lines = used_limits.iter().map(|limit| Line::new(context, limit));
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
-    Ok((!lines.is_empty()).then(|| markup(&Limits::new(lines))))
+    let is_partial =
+        client.is_none() && !context.application.bus().read(|state| state.usage.lists_all_groups());
+    Ok((!lines.is_empty()).then(|| markup(&Limits { is_partial, ..Limits::new(lines) })))
 }
 
 #[cfg(test)]
@@ -161,7 +159,7 @@ mod tests {
         assert!(half.contains("width=\"50%\"") && !half.contains("near"), "{half}");
         assert!(half.contains("&lt;b&gt;") && half.contains("1 d 0 h"), "{half}");
         let nearly = shown("eur", "950", false);
-        assert!(nearly.contains("near") && nearly.contains("9.50"), "{nearly}");
+        assert!(nearly.contains("near") && nearly.contains("9 EUR of 10 EUR"), "{nearly}");
         let unknown = shown("eur", "0", true);
         assert!(unknown.contains("at least"), "{unknown}");
     }

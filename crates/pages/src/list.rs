@@ -1,40 +1,69 @@
-//! Reads reports as the API does, with the same filters, and writes the form for them.
+//! Reads reports as the API does, and writes the form with the filters that a page declares.
+
+use std::collections::BTreeSet;
 
 use askama::Template;
 use strongroom_api::{
     failure::Failure,
     reports::{ENDPOINTS, Endpoint},
-    rest::{Next, Problem, read_query},
+    rest::{Next, Problem, encoded, read_query},
 };
-use strongroom_projections::{Column, Filter, Kind, Page as RowRange, Report, Row};
+use strongroom_domain::{Asset, Date, Network, Timestamp};
+use strongroom_projections::{Filter, Kind, Page as RowRange, Report, Row};
 
 use crate::{
     escape::{Markup, markup},
-    format::words,
+    format::{MONTHS, asset_name, short_id, words},
     frame::PageContext,
 };
 
 const ROWS_PER_PAGE: u32 = 50;
+/// The most clients or wallets that are offered by name. People find older ones by searching.
+const MAX_NAMES: u32 = 500;
+
+/// A field of the form above a list. The report must have its parameter.
+#[derive(Clone, Copy)]
+pub enum ListFilter {
+    /// The parameter `q`, with the words in the empty field.
+    Search(&'static str),
+    /// A parameter, with its values and the page's words for them. The first applies until the person chooses.
+    /// For `sort`, the values are `newest`, `oldest`, `value` or a sortable column.
+    Choice(&'static str, &'static [(&'static str, &'static str)]),
+    /// A filterable column, with the report's words for its values, or with free text.
+    Column(&'static str),
+    /// The parameter `asset`, chosen by name.
+    Asset,
+    /// The last days or a month, which become `since` and `until`.
+    Period,
+}
+
+impl ListFilter {
+    /// The usual orders of payments.
+    pub const ORDER: Self = Self::Choice(
+        "sort",
+        &[("newest", "Newest first"), ("oldest", "Oldest first"), ("value", "Largest first")],
+    );
+}
 
 /// A page of a report.
 pub(super) struct Listing {
     pub(super) rows: Vec<Row>,
     /// The form with the filters, the order, and the link to the CSV file.
     pub(super) filter: Markup,
-    /// Whether the person has set a filter, or isn't on the first page.
+    /// Whether the person has set a filter or an order, or isn't on the first page.
     pub(super) is_narrowed: bool,
-    /// The link to the next page.
+    /// The link to the next page, for `next-page.html`.
     pub(super) next: Option<String>,
 }
 
 #[derive(Template)]
 #[template(path = "filter.html")]
-struct FilterForm {
-    is_open: bool,
+struct FilterForm<'a> {
     fields: Vec<Field>,
-    /// The columns by which the list can be sorted.
-    sorts: Vec<Choice>,
-    oldest_first: bool,
+    /// The filters that a link has set, and that have no field.
+    hidden: Vec<(String, String)>,
+    is_narrowed: bool,
+    path: &'a str,
     csv: String,
     report: &'static str,
 }
@@ -45,38 +74,58 @@ struct Field {
     value: String,
     /// Empty if the value is free text.
     choices: Vec<Choice>,
-    /// Whether a list without this filter shows only some rows, so that nobody can choose all.
-    has_default: bool,
 }
 
 struct Choice {
-    value: &'static str,
+    value: String,
     words: String,
-    is_chosen: bool,
 }
 
 impl Choice {
-    fn new(value: &'static str, chosen: &str) -> Self {
-        Self { value, words: words(value), is_chosen: value == chosen }
+    fn new(value: &str, words: &str) -> Self {
+        Self { value: value.to_owned(), words: words.to_owned() }
     }
+}
+
+impl Field {
+    /// Shows what the URL has chosen, also if it isn't offered, so that the form never hides a filter that applies.
+    fn new(name: &'static str, mut choices: Vec<Choice>, parameters: &[(String, String)]) -> Self {
+        let first = choices.first().map(|choice| choice.value.as_str());
+        let value = parameter(parameters, name).or(first).unwrap_or_default().to_owned();
+        if !choices.is_empty() && choices.iter().all(|choice| choice.value != value) {
+            choices.push(Choice::new(&value, &value));
+        }
+        Self { name, label: words(name), value, choices }
+    }
+}
+
+/// A client or a wallet that people choose by name.
+#[derive(Clone)]
+pub(super) struct Named {
+    pub(super) id: String,
+    /// The label. It may be empty, and others may have the same.
+    pub(super) label: String,
+    /// The label with the end of the id.
+    pub(super) name: String,
+}
+
+#[derive(Template)]
+#[template(
+    ext = "html",
+    source = r#"<datalist id="{{ id }}">{% for named in names %}<option value="{{ named.name }}" data-name="{{ named.label }}" data-id="{{ named.id }}"></option>{% endfor %}</datalist>"#
+)]
+struct NameList<'a> {
+    id: &'a str,
+    names: &'a [Named],
+}
+
+/// The choices of an `<input list="id">`. The page's script sends the id of the name that was chosen.
+pub(super) fn datalist(id: &str, names: &[Named]) -> Markup {
+    markup(&NameList { id, names })
 }
 
 fn parameter<'a>(parameters: &'a [(String, String)], name: &str) -> Option<&'a str> {
     parameters.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
-}
-
-impl Field {
-    fn new(column: &Column, endpoint: &Endpoint, parameters: &[(String, String)]) -> Self {
-        let default = endpoint.default.filter(|(name, _)| *name == column.name);
-        let value = parameter(parameters, column.name).or(default.map(|(_, value)| value));
-        let value = value.unwrap_or_default().to_owned();
-        let allowed: &'static [&'static str] =
-            if let Kind::OneOf(allowed) = column.kind { allowed } else { &[] };
-        let choices = allowed.iter().copied().map(|choice| Choice::new(choice, &value)).collect();
-        let name = column.name;
-        let label = words(column.name);
-        Self { name, label, choices, value, has_default: default.is_some() }
-    }
 }
 
 /// Finds the API's route for a report.
@@ -87,41 +136,105 @@ pub(super) fn endpoint(report: &'static Report) -> Result<&'static Endpoint, Fai
 }
 
 impl PageContext {
-    /// Reads the rows of a report that the page's URL asks for.
-    pub(super) async fn list(&self, report: &'static Report) -> Result<Listing, Problem> {
+    /// Reads the rows of a report that the page's URL asks for. The URL may also have the API's other parameters.
+    pub(super) async fn list(
+        &self,
+        report: &'static Report,
+        filters: &[ListFilter],
+    ) -> Result<Listing, Problem> {
         let endpoint = endpoint(report)?;
-        let parameters: Vec<(String, String)> = self.query()?;
+        let mut parameters: Vec<(String, String)> = self.query()?;
         // A form also sends the fields that are empty.
-        let parameters: Vec<_> =
-            parameters.into_iter().filter(|(_, value)| !value.is_empty()).collect();
-        let (filter, mut paging) = read_query(endpoint, &parameters)?;
-        let oldest_first = paging.newest_first == Some(false);
-        paging.newest_first = Some(!oldest_first);
+        parameters.retain(|(_, value)| !value.is_empty());
+        let fields: Vec<_> =
+            filters.iter().map(|filter| self.field(*filter, endpoint, &parameters)).collect();
+        let is_narrowed = !parameters.is_empty();
+        // A field's first choice applies without being in the URL.
+        let (place, mut hidden): (Vec<_>, Vec<_>) =
+            parameters.into_iter().partition(|(name, _)| name.starts_with("after"));
+        hidden.retain(|(name, _)| fields.iter().all(|field| field.name != name));
+        let filled = fields.iter().filter(|field| !field.value.is_empty());
+        let chosen = filled.map(|field| (field.name.to_owned(), field.value.clone()));
+        let chosen: Vec<_> = chosen.chain(hidden.iter().cloned()).collect();
+        // The export has the same rows as the list, from the first page on.
+        let mut request = api_parameters(&chosen, self.now)?;
+        let csv = format!("{}?{}", endpoint.path, query_text(&request));
+        request.extend(place);
+        let (filter, mut paging) = read_query(endpoint, &request)?;
         paging.limit = Some(ROWS_PER_PAGE);
         let page = paging.page()?;
         let sort = filter.sort.clone();
         let (rows, next) = self.application.rows(&self.caller, report, filter, page).await?;
         let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
-        let kept_query = kept_parameters(self.uri.query().unwrap_or_default());
-        let is_narrowed = parameters.iter().any(|(name, _)| name != "newest_first");
-        let sorted_by = parameter(&parameters, "sort").unwrap_or_default();
-        let form = FilterForm {
-            is_open: is_narrowed,
-            fields: endpoint
-                .filters()
-                .map(|column| Field::new(column, endpoint, &parameters))
-                .collect(),
-            sorts: endpoint.sortable().map(|column| Choice::new(column.name, sorted_by)).collect(),
-            oldest_first,
-            csv: format!("{}?{kept_query}", endpoint.path),
-            report: report.name,
+        let path = self.uri.path();
+        let form = FilterForm { fields, hidden, is_narrowed, path, csv, report: report.name };
+        let kept = query_text(&chosen);
+        let separator = if kept.is_empty() { "" } else { "&" };
+        let next = next.map(|next| format!("{path}?{kept}{separator}{}", next.query()));
+        Ok(Listing { rows, filter: markup(&form), is_narrowed, next })
+    }
+
+    fn field(
+        &self,
+        filter: ListFilter,
+        endpoint: &Endpoint,
+        parameters: &[(String, String)],
+    ) -> Field {
+        let (name, choices) = match filter {
+            ListFilter::Search(hint) => {
+                let field = Field::new("q", Vec::new(), parameters);
+                return Field { label: hint.to_owned(), ..field };
+            }
+            ListFilter::Choice(name, choices) => {
+                (name, choices.iter().map(|(value, words)| Choice::new(value, words)).collect())
+            }
+            ListFilter::Column(name) => (name, column_choices(endpoint, name)),
+            ListFilter::Asset => ("asset", self.asset_choices()),
+            ListFilter::Period => ("period", period_choices(self.now)),
         };
-        Ok(Listing {
-            rows,
-            filter: markup(&form),
-            is_narrowed,
-            next: next.map(|next| format!("{}?{kept_query}{}", self.uri.path(), next.query())),
-        })
+        Field::new(name, choices, parameters)
+    }
+
+    /// The coins of the networks that have wallets, and the admitted tokens.
+    fn asset_choices(&self) -> Vec<Choice> {
+        let networks: BTreeSet<Network> = if self.may("read-wallets") {
+            self.application.bus().read(|state| {
+                let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+                holdings.map(|holding| holding.network).collect()
+            })
+        } else {
+            Network::ALL.into()
+        };
+        let coins = networks.into_iter().map(Network::native_asset);
+        let assets: BTreeSet<Asset> = coins.chain(self.tokens.0.keys().copied()).collect();
+        let choice = |asset: Asset| Choice { value: asset.to_string(), words: asset_name(asset) };
+        [Choice::new("", "All assets")].into_iter().chain(assets.into_iter().map(choice)).collect()
+    }
+
+    /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the person may not read them.
+    pub(super) async fn named(&self, report: &'static Report) -> Result<Vec<Named>, Failure> {
+        self.named_where(report, Filter::default()).await
+    }
+
+    /// Reads the names of the rows that fit a filter.
+    pub(super) async fn named_where(
+        &self,
+        report: &'static Report,
+        filter: Filter,
+    ) -> Result<Vec<Named>, Failure> {
+        if !self.may(endpoint(report)?.action) {
+            return Ok(Vec::new());
+        }
+        let rows = self.newest(report, filter, MAX_NAMES).await?;
+        let named = |row: &Row| {
+            let id = row.text(report.row).to_owned();
+            let label = row.text("label").to_owned();
+            let name = format!("{label} …{}", short_id(&id)).trim_start().to_owned();
+            Named { id, label, name }
+        };
+        let mut choices: Vec<_> = rows.iter().map(named).collect();
+        choices.sort_by_cached_key(|choice| choice.name.to_lowercase());
+        Ok(choices)
     }
 
     /// Reads the newest rows of a report.
@@ -137,13 +250,80 @@ impl PageContext {
     }
 }
 
-/// The parameters of a query that aren't empty, without those that say where the page begins. Each ends with `&`.
-fn kept_parameters(query: &str) -> String {
-    let parameters = query.split('&').filter(|parameter| {
-        let (name, value) = parameter.split_once('=').unwrap_or_default();
-        !["after", "after_value"].contains(&name) && !value.is_empty()
+/// The values of a column. If the API chooses one by default, it comes first, and nobody can choose all.
+fn column_choices(endpoint: &Endpoint, name: &str) -> Vec<Choice> {
+    let column = endpoint.filters().find(|column| column.name == name);
+    let Some(Kind::OneOf(values)) = column.map(|column| &column.kind) else { return Vec::new() };
+    let first = match endpoint.default {
+        Some((column, value)) if column == name => Choice::new(value, &words(value)),
+        Some(_) | None => Choice::new("", &format!("Any {}", name.replace('_', " "))),
+    };
+    let others = values.iter().filter(|value| **value != first.value);
+    let mut choices: Vec<_> = others.map(|value| Choice::new(value, &words(value))).collect();
+    choices.insert(0, first);
+    choices
+}
+
+/// The last days, and the last twelve months.
+fn period_choices(now: Timestamp) -> Vec<Choice> {
+    let days = [("", "Any time"), ("1", "Today"), ("7", "Last 7 days"), ("30", "Last 30 days")];
+    let mut choices = Vec::from(days.map(|(value, words)| Choice::new(value, words)));
+    let today = now.to_string();
+    let this_year: u32 = today.get(..4).and_then(|year| year.parse().ok()).unwrap_or_default();
+    let months = [this_year, this_year.saturating_sub(1)].into_iter().flat_map(|year| {
+        MONTHS.into_iter().zip(1..13_u32).rev().map(move |(name, month)| Choice {
+            value: format!("{year}-{month:02}"),
+            words: format!("{name} {year}"),
+        })
     });
-    parameters.flat_map(|parameter| [parameter, "&"]).collect()
+    choices.extend(months.filter(|month| month.value <= today).take(12));
+    choices
+}
+
+/// The first and the last day of a period, which is a month (`2026-11`) or a number of days until today.
+fn period_bounds(period: &str, now: Timestamp) -> Option<(Date, Date)> {
+    if let Ok(days) = period.parse::<u64>() {
+        let today = Date::of(now);
+        return Some((today.minus(days.checked_sub(1)?), today));
+    }
+    let first_day = |month: &str| format!("{month}-01").parse::<Date>().ok();
+    let since = first_day(period)?;
+    // No month has more than 31 days, and no two have fewer together.
+    let next_month = first_day(since.plus(31).to_string().get(..7)?)?;
+    Some((since, next_month.minus(1)))
+}
+
+/// Translates what the form has chosen into the API's parameters.
+fn api_parameters(
+    chosen: &[(String, String)],
+    now: Timestamp,
+) -> Result<Vec<(String, String)>, Failure> {
+    let mut parameters = Vec::new();
+    for (name, value) in chosen {
+        if name == "period" {
+            let (since, until) = period_bounds(value, now).ok_or_else(|| {
+                Failure::Malformed(format!(
+                    "period can't be `{value}`: use days, or a month like 2026-11"
+                ))
+            })?;
+            parameters.push(("since".to_owned(), since.to_string()));
+            parameters.push(("until".to_owned(), until.to_string()));
+        } else if name != "sort" || !["newest", "oldest"].contains(&value.as_str()) {
+            parameters.push((name.clone(), value.clone()));
+        }
+    }
+    if parameter(chosen, "newest_first").is_none() {
+        // Names go from A to Z, and everything else begins with the newest or largest.
+        let is_ascending = matches!(parameter(chosen, "sort"), Some("oldest" | "label"));
+        parameters.push(("newest_first".to_owned(), (!is_ascending).to_string()));
+    }
+    Ok(parameters)
+}
+
+fn query_text(parameters: &[(String, String)]) -> String {
+    let pairs =
+        parameters.iter().map(|(name, value)| format!("{}={}", encoded(name), encoded(value)));
+    pairs.collect::<Vec<_>>().join("&")
 }
 
 #[cfg(test)]
@@ -152,47 +332,58 @@ mod tests {
 
     use super::*;
 
+    fn parameters(pairs: &[(&str, &str)]) -> Vec<(String, String)> {
+        pairs.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect()
+    }
+
     #[test]
-    fn links_keep_the_filters_and_not_the_place() {
-        assert_eq!(
-            kept_parameters("state=approved&client=&after=7&after_value=Abc&newest_first=false"),
-            "state=approved&newest_first=false&"
-        );
-        assert_eq!(kept_parameters(""), "");
+    fn periods_and_orders_become_parameters_of_the_api() {
+        let now = "2026-11-26T03:12:07.000000Z".parse().unwrap();
+        let query = |name, value| {
+            let translated = api_parameters(&parameters(&[(name, value)]), now);
+            translated.ok().map(|query| query_text(&query))
+        };
+        for (name, value, expected) in [
+            ("period", "1", "since=2026-11-26&until=2026-11-26&newest_first=true"),
+            ("period", "2026-02", "since=2026-02-01&until=2026-02-28&newest_first=true"),
+            ("period", "2025-12", "since=2025-12-01&until=2025-12-31&newest_first=true"),
+            ("sort", "oldest", "newest_first=false"),
+            ("sort", "value", "sort=value&newest_first=true"),
+            ("q", "a&b", "q=a%26b&newest_first=true"),
+        ] {
+            assert_eq!(query(name, value).as_deref(), Some(expected));
+        }
+        assert_eq!(query("period", "2026-13"), None);
+        assert_eq!(period_choices(now)[4].words, "Nov 2026");
     }
 
     #[test]
     fn a_filter_shows_what_was_chosen_as_text() {
-        let parameters = [
-            ("state".to_owned(), "confirmed".to_owned()),
-            ("destination".to_owned(), "\"><script>".to_owned()),
-        ];
-        let endpoint = endpoint(&TRANSFERS).unwrap();
-        let fields = endpoint.filters().map(|column| Field::new(column, endpoint, &parameters));
+        let chosen = parameters(&[("state", "confirmed"), ("q", "\"><script>"), ("period", "3")]);
+        let states = column_choices(endpoint(&TRANSFERS).unwrap(), "state");
         let form = FilterForm {
-            is_open: true,
-            fields: fields.collect(),
-            sorts: vec![Choice::new("amount", "amount")],
-            oldest_first: false,
+            fields: vec![
+                Field::new("state", states, &chosen),
+                Field::new("q", Vec::new(), &chosen),
+                Field::new("period", period_choices(Timestamp::EPOCH), &chosen),
+            ],
+            hidden: Vec::new(),
+            is_narrowed: true,
+            path: "/withdrawals",
             csv: "/api/v1/transactions?".to_owned(),
             report: "transfers",
         };
         let form = markup(&form).0;
         assert!(form.contains("value=\"confirmed\" selected>Confirmed"), "{form}");
         assert!(form.contains("value=\"&quot;&gt;&lt;script&gt;\""), "{form}");
-        assert!(form.contains("value=\"amount\" selected>Amount"), "{form}");
+        assert!(form.contains("value=\"3\" selected>"), "{form}");
     }
 
     #[test]
     fn a_filter_that_applies_by_default_is_shown_as_chosen() {
-        let endpoint = endpoint(&PROPOSALS).unwrap();
-        let state = endpoint.filters().find(|column| column.name == "state").unwrap();
-        let chosen = |parameters: &[(String, String)]| {
-            let field = Field::new(state, endpoint, parameters);
-            assert!(field.has_default);
-            field.choices.iter().find(|choice| choice.is_chosen).map(|choice| choice.value)
-        };
-        assert_eq!(chosen(&[]), Some("open"));
-        assert_eq!(chosen(&[("state".to_owned(), "vetoed".to_owned())]), Some("vetoed"));
+        let states = || column_choices(endpoint(&PROPOSALS).unwrap(), "state");
+        assert_eq!(Field::new("state", states(), &[]).value, "open");
+        let chosen = parameters(&[("state", "vetoed")]);
+        assert_eq!(Field::new("state", states(), &chosen).value, "vetoed");
     }
 }

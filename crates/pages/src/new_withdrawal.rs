@@ -1,29 +1,44 @@
 //! `/withdrawals/new`: the form for a withdrawal. It shows the policy's answer before anything is requested.
 
+use std::collections::BTreeSet;
+
 use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{application::RequestTransaction, failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, Network};
-use strongroom_projections::{ACCOUNTS, Filter, Row, WALLETS};
+use strongroom_domain::{Amount, Asset, ClientId, Date, Network, PersonId, freeze::FreezeScope};
+use strongroom_projections::{ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS};
 use uuid::Uuid;
 
 use crate::{
     escape::Markup,
-    format::{address, amount, duration, full_amount, short_id, words},
+    format::{address, asset_name, duration, full_amount, name, network_name, plain, short_id},
     frame::{Page, PageContext},
-    withdrawal::rules,
+    freezes::frozen_scopes,
+    list::{Named, datalist},
+    withdrawal::{asset_and_value, rules},
 };
 
-/// What the person has typed so far.
+/// The most accounts of a client, and the most wallets on a network, that the form offers.
+const MAX_OPTIONS: u32 = 100;
+/// The number of the account's newest withdrawals whose destinations are offered first.
+const RECENT_WITHDRAWALS: u32 = 30;
+
+/// The values that the person has entered so far.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct FormValues {
+    /// A name, a part of it, or an id.
+    client: String,
     account: String,
     wallet: String,
+    /// One of the policy's destinations.
     destination: String,
+    /// An address or an invoice that the person has typed instead.
+    address: String,
     amount: String,
     fee_cap: String,
+    reference: String,
     /// The idempotency key. It is in the URL, so going back and sending again does nothing twice.
     key: String,
 }
@@ -32,151 +47,364 @@ struct FormValues {
 #[template(path = "new-withdrawal.html")]
 struct NewWithdrawal {
     form: FormValues,
+    clients: Markup,
     payer: Option<Payer>,
     preview: Option<Preview>,
-    /// Why there is no preview.
-    problem: Option<String>,
+    mistakes: FormMistakes,
     /// The idempotency key for the next preview, if the person changes the form.
     key: Uuid,
 }
 
-/// The account that pays, and the wallets from which it can.
-struct Payer {
-    asset: Asset,
-    available: Markup,
-    symbol: String,
-    fee_symbol: String,
-    /// The wallets that can hold the asset.
-    wallets: Vec<Choice>,
-    /// Whether one of them can pay invoices.
-    pays_invoices: bool,
+/// The reasons why there is no preview, by the field that must change. Most are empty.
+#[derive(Default)]
+struct FormMistakes {
+    client: String,
+    address: String,
+    amount: String,
+    fee_cap: String,
+    request: String,
 }
 
-struct Choice {
-    id: String,
-    name: String,
+impl FormMistakes {
+    fn first(&self) -> Option<&str> {
+        let mistakes = [&self.client, &self.address, &self.amount, &self.fee_cap, &self.request];
+        mistakes.into_iter().map(String::as_str).find(|mistake| !mistake.is_empty())
+    }
+}
+
+/// The account that pays, and what can be chosen with it.
+struct Payer {
+    client: Markup,
+    /// Whether the client has a freeze of its own.
+    is_frozen: bool,
+    asset: Asset,
+    available: Amount,
+    symbol: String,
+    fee_symbol: String,
+    accounts: Vec<FormOption>,
+    wallets: Vec<FormOption>,
+    /// The policy's destinations that the account has paid lately.
+    used_destinations: Vec<FormOption>,
+    other_destinations: Vec<FormOption>,
+}
+
+impl Payer {
+    fn chosen_destination(&self) -> Option<&FormOption> {
+        self.used_destinations
+            .iter()
+            .chain(&self.other_destinations)
+            .find(|option| option.is_chosen)
+    }
+}
+
+struct FormOption {
+    value: String,
+    name: Markup,
+    detail: Markup,
     is_chosen: bool,
 }
 
 struct Preview {
-    /// Why the policy forbids the withdrawal.
+    /// The reason why the policy forbids the withdrawal.
     reason: Option<String>,
     approvals: u64,
+    /// The names of those who can approve, as far as the person may read them.
+    approvers: String,
     time_lock: String,
     rules: Option<Markup>,
     amount: Markup,
+    asset: String,
     destination: Markup,
     /// The estimate, if there is one.
     fee: Option<Markup>,
     fee_cap: Markup,
     /// The request, in JSON.
     body: String,
-    key: String,
 }
-
-/// The most wallets that the form offers on each network.
-const WALLETS_SHOWN: u32 = 100;
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let mut form: FormValues = context.query()?;
     if form.key.is_empty() {
         form.key = Uuid::now_v7().to_string();
     }
-    let payer = if form.account.is_empty() { None } else { Some(payer(&context, &form).await?) };
-    let is_complete = !form.destination.is_empty() && !form.amount.is_empty();
-    let mut preview = None;
-    let mut problem = None;
-    if let Some(payer) = payer.as_ref().filter(|_| is_complete) {
-        match preview_withdrawal(&context, &form, payer.asset).await {
-            Ok(answer) => preview = Some(answer),
-            Err(failure @ Failure::Corrupt(_)) => return Err(failure.into()),
-            Err(failure) => problem = Some(failure.to_string()),
-        }
+    // A link may name only the account.
+    if form.client.is_empty() && !form.account.is_empty() {
+        let account = context.application.row(&context.caller, &ACCOUNTS, &form.account).await?;
+        account.text("client").clone_into(&mut form.client);
     }
-    let page = NewWithdrawal { form, payer, preview, problem, key: Uuid::now_v7() };
-    Ok(context.page("New withdrawal", &page).narrow())
+    let clients = context.named(&CLIENTS).await?;
+    if let Some(client) = clients.iter().find(|client| client.id == form.client) {
+        form.client.clone_from(&client.name);
+    }
+    let mut mistakes = FormMistakes::default();
+    let mut payer = None;
+    let candidates = read_candidates(&context, &clients, form.client.trim()).await?;
+    match find_client(&candidates, form.client.trim()) {
+        Ok(Some(client)) => {
+            payer = read_payer(&context, &mut form, &client).await?;
+            if payer.is_none() {
+                "This client has no account yet.".clone_into(&mut mistakes.client);
+            }
+        }
+        Ok(None) => {}
+        Err(mistake) => mistakes.client = mistake,
+    }
+    let preview = match &payer {
+        Some(payer) => check_form(&context, &form, payer, &mut mistakes).await?,
+        None => None,
+    };
+    let clients = datalist("clients", &clients);
+    let page = NewWithdrawal { form, clients, payer, preview, mistakes, key: Uuid::now_v7() };
+    Ok(context.page("New withdrawal", &page))
 }
 
-async fn payer(context: &PageContext, form: &FormValues) -> Result<Payer, Failure> {
-    let account = context.application.row(&context.caller, &ACCOUNTS, &form.account).await?;
-    let asset: Asset = account.read("asset")?;
-    let mut wallets = Vec::new();
-    let mut pays_invoices = false;
-    for network in Network::ALL {
-        if !network.holds(asset) {
-            continue;
-        }
-        let network_wallets =
-            context.newest(&WALLETS, Filter::equals("network", network), WALLETS_SHOWN).await?;
-        pays_invoices |= network.has_own_node() && !network_wallets.is_empty();
-        wallets.extend(network_wallets.iter().map(|row| choice(row, &form.wallet)));
+/// The clients that a text may mean. The form offers only the newest, so the report is searched for any other text.
+async fn read_candidates(
+    context: &PageContext,
+    offered: &[Named],
+    text: &str,
+) -> Result<Vec<Named>, Failure> {
+    if text.is_empty() || offered.iter().any(|client| client.name == text) {
+        return Ok(offered.to_vec());
     }
-    Ok(Payer {
+    let filter = Filter { search: vec![text.to_owned()], ..Filter::default() };
+    context.named_where(&CLIENTS, filter).await
+}
+
+/// Finds the id of the only client that the text can mean. It never guesses between several.
+fn find_client(clients: &[Named], text: &str) -> Result<Option<String>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    if let Ok(id) = text.parse::<ClientId>() {
+        return Ok(Some(id.to_string()));
+    }
+    let part = text.to_lowercase();
+    let matches: Vec<_> =
+        clients.iter().filter(|client| client.name.to_lowercase().contains(&part)).collect();
+    match matches.as_slice() {
+        [client] => Ok(Some(client.id.clone())),
+        [] => {
+            Err("No client has this name. Type another part of it, or the client’s ID.".to_owned())
+        }
+        _ => Err("Several clients fit. Type more, or choose one from the list.".to_owned()),
+    }
+}
+
+/// Reads the choices for a client, and sets the form's account and wallet to ones that fit. `None` without accounts.
+async fn read_payer(
+    context: &PageContext,
+    form: &mut FormValues,
+    client: &str,
+) -> Result<Option<Payer>, Failure> {
+    let accounts = context.newest(&ACCOUNTS, Filter::equals("client", client), MAX_OPTIONS).await?;
+    let chosen = accounts.iter().find(|account| account.text("account") == form.account);
+    // Nobody should pay to the destination that was chosen for the previous client.
+    if chosen.is_none() && !form.account.is_empty() {
+        form.wallet.clear();
+        form.destination.clear();
+    }
+    let Some(account) = chosen.or(accounts.last()) else { return Ok(None) };
+    account.text("account").clone_into(&mut form.account);
+    let asset: Asset = account.read("asset")?;
+    let with_account = || Filter::equals("account", account.text("account"));
+    let recent = context.newest(&TRANSFERS, with_account(), RECENT_WITHDRAWALS).await?;
+    let paid: Vec<_> = recent.iter().filter(|row| row.text("state") == "confirmed").collect();
+
+    // The money is most likely in the wallet that paid last, or else in the one with the account's address.
+    let wallets = read_wallets(context, asset).await?;
+    let addresses = context.newest(&ADDRESSES, with_account(), 1).await?;
+    let usual_wallets = paid.iter().copied().chain(&addresses).map(|row| row.text("wallet"));
+    let wallet = [form.wallet.as_str()]
+        .into_iter()
+        .chain(usual_wallets)
+        .find_map(|id| wallets.iter().find(|wallet| wallet.text("wallet") == id))
+        .or(wallets.first());
+    form.wallet = wallet.map(|wallet| wallet.text("wallet").to_owned()).unwrap_or_default();
+
+    // Only destinations on the wallet's network can be paid.
+    let network = wallet.map_or("", |wallet| wallet.text("network"));
+    let (used_destinations, other_destinations) = destinations(context, network, &form.destination)
+        .into_iter()
+        .partition(|option| paid.iter().any(|row| row.text("destination") == option.value));
+    let account_options =
+        accounts.iter().rev().map(|row| account_option(context, row, &form.account));
+    Ok(Some(Payer {
+        client: name(account.text("client_label"), client),
+        is_frozen: frozen_scopes(context).contains(&FreezeScope::Client(account.read("client")?)),
         asset,
-        available: amount(&context.tokens, account.read("available")?, asset),
+        available: account.read("available")?,
         symbol: asset.symbol(),
         fee_symbol: asset.network().symbol().to_owned(),
-        wallets,
-        pays_invoices,
+        accounts: account_options.collect::<Result<_, _>>()?,
+        wallets: wallets
+            .iter()
+            .map(|row| wallet_option(row, &form.wallet))
+            .collect::<Result<_, _>>()?,
+        used_destinations,
+        other_destinations,
+    }))
+}
+
+/// Reads the wallets that can hold the asset.
+async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, Failure> {
+    let mut wallets = Vec::new();
+    for network in Network::ALL {
+        if network.holds(asset) {
+            let filter = Filter::equals("network", network);
+            wallets.extend(context.newest(&WALLETS, filter, MAX_OPTIONS).await?);
+        }
+    }
+    Ok(wallets)
+}
+
+fn account_option(
+    context: &PageContext,
+    account: &Row,
+    chosen: &str,
+) -> Result<FormOption, Failure> {
+    let asset: Asset = account.read("asset")?;
+    Ok(FormOption {
+        value: account.text("account").to_owned(),
+        name: plain(&match account.text("label") {
+            "" => asset_name(asset),
+            label => format!("{label}, {}", asset_name(asset)),
+        }),
+        detail: full_amount(&context.tokens, account.read("available")?, asset),
+        is_chosen: account.text("account") == chosen,
     })
 }
 
-fn choice(wallet: &Row, chosen: &str) -> Choice {
+fn wallet_option(wallet: &Row, chosen: &str) -> Result<FormOption, Failure> {
     let id = wallet.text("wallet");
-    let network = wallet.text("network");
-    let name = match wallet.text("label") {
-        "" => format!("{} wallet {}", words(wallet.text("tier")), short_id(id)),
-        label => label.to_owned(),
-    };
-    Choice { id: id.to_owned(), name: format!("{name} on {network}"), is_chosen: id == chosen }
+    Ok(FormOption {
+        value: id.to_owned(),
+        name: plain(&match wallet.text("label") {
+            "" => format!("Wallet …{}", short_id(id)),
+            label => label.to_owned(),
+        }),
+        detail: plain(&format!(
+            "{}, {}",
+            wallet.text("tier"),
+            network_name(wallet.read("network")?)
+        )),
+        is_chosen: id == chosen,
+    })
+}
+
+/// The policy's destinations on a network, by name. Empty if the person may not read the policy.
+fn destinations(context: &PageContext, network: &str, chosen: &str) -> Vec<FormOption> {
+    if !context.may("read-policy") {
+        return Vec::new();
+    }
+    let mut options: Vec<FormOption> = context.application.bus().read(|state| {
+        let charter = state.charter.in_force().ok();
+        let listed = charter.into_iter().flat_map(|charter| &charter.policy.destinations);
+        listed
+            .filter(|destination| {
+                destination.network.name() == network && !destination.address.is_any()
+            })
+            .map(|destination| FormOption {
+                value: destination.address.as_str().to_owned(),
+                name: plain(&destination.label.to_string()),
+                detail: plain(destination.address.as_str()),
+                is_chosen: destination.address.as_str() == chosen,
+            })
+            .collect()
+    });
+    options.sort_by_cached_key(|option| option.name.0.to_lowercase());
+    options
+}
+
+/// Notes what is wrong with each field. If the form is complete and nothing is wrong, it asks the policy.
+async fn check_form(
+    context: &PageContext,
+    form: &FormValues,
+    payer: &Payer,
+    mistakes: &mut FormMistakes,
+) -> Result<Option<Preview>, Failure> {
+    let asset = payer.asset;
+    let amount = read_amount(context, &form.amount, asset, &mut mistakes.amount);
+    let fee_asset = asset.network().native_asset();
+    let fee_cap = read_amount(context, &form.fee_cap, fee_asset, &mut mistakes.fee_cap);
+    if amount.is_some_and(|amount| amount > payer.available) {
+        "The account doesn’t have this much available.".clone_into(&mut mistakes.amount);
+    }
+    // The page must not choose between two destinations.
+    let typed = Some(form.address.trim()).filter(|text| !text.is_empty());
+    let listed = payer.chosen_destination().map(|option| option.value.as_str());
+    if typed.is_some() && listed.is_some() {
+        "Choose a destination or type an address, but not both.".clone_into(&mut mistakes.address);
+    }
+    let complete = amount.zip(typed.or(listed)).filter(|_| mistakes.first().is_none());
+    let Some((amount, destination)) = complete else { return Ok(None) };
+    let reference = Some(form.reference.trim()).filter(|text| !text.is_empty());
+    let body = json!({
+        "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
+        "destination": destination, "fee_cap": fee_cap, "reference": reference,
+        "ordered": reference.map(|_| Date::of(context.now).to_string()),
+    });
+    // A refusal is an answer for the person, but damage must stop the page.
+    match preview_withdrawal(context, body).await {
+        Ok(preview) => return Ok(Some(preview)),
+        Err(failure @ Failure::Corrupt(_)) => return Err(failure),
+        Err(Failure::Address(reason)) => mistakes.address = reason,
+        Err(failure) => mistakes.request = failure.to_string(),
+    }
+    Ok(None)
+}
+
+/// `None` if the field is empty or wrong.
+fn read_amount(
+    context: &PageContext,
+    text: &str,
+    asset: Asset,
+    mistake: &mut String,
+) -> Option<Amount> {
+    let decimals = context.tokens.decimals(asset).unwrap_or_default();
+    let amount = units(text, decimals);
+    if amount.is_none() && !text.trim().is_empty() {
+        *mistake =
+            format!("Write it like 1234.56, without commas and with at most {decimals} decimals.");
+    }
+    amount
 }
 
 /// Asks the policy about the withdrawal, without recording anything.
-async fn preview_withdrawal(
-    context: &PageContext,
-    form: &FormValues,
-    asset: Asset,
-) -> Result<Preview, Failure> {
-    let fee_asset = asset.network().native_asset();
-    let parse_amount = |text: &str, asset| {
-        let decimals = context.tokens.decimals(asset).unwrap_or_default();
-        units(text, decimals).ok_or_else(|| {
-            let reason = format!(
-                "`{text}` isn't an amount: write it like 1234.56, with at most {decimals} decimals"
-            );
-            Failure::Malformed(reason)
-        })
-    };
-    let amount = parse_amount(&form.amount, asset)?;
-    let fee_cap = Some(form.fee_cap.trim()).filter(|text| !text.is_empty());
-    let fee_cap = fee_cap.map(|text| parse_amount(text, fee_asset)).transpose()?;
-    let destination = form.destination.trim();
-    let body = |fee_cap: Option<Amount>| {
-        json!({
-            "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-            "destination": destination, "fee_cap": fee_cap,
-        })
-    };
-    let request: RequestTransaction = serde_json::from_value(body(fee_cap))
+async fn preview_withdrawal(context: &PageContext, mut body: Value) -> Result<Preview, Failure> {
+    let request: RequestTransaction = serde_json::from_value(body.clone())
         .map_err(|error| Failure::Malformed(error.to_string()))?;
-    let answer = context.application.preview_transfer(&context.caller, request).await?;
+    let answer = context.application.preview_transfer(&context.caller, request.clone()).await?;
+    // The request names the cap that the person has read, even if fees change meanwhile.
+    if let Some(fee_cap) = body.get_mut("fee_cap") {
+        *fee_cap = json!(answer.fee_cap);
+    }
+    let fee_asset = request.asset.network().native_asset();
     let decision = answer.decision.unwrap_or_default();
-    let quorums = decision.get("quorums").and_then(Value::as_array).into_iter().flatten();
-    let approvals: u64 = quorums.filter_map(|quorum| quorum.get("approvals")?.as_u64()).sum();
+    let quorums = decision.get("quorums").and_then(Value::as_array).map_or(&[][..], Vec::as_slice);
     let time_lock = decision.get("delay_s").and_then(Value::as_u64).unwrap_or_default();
     Ok(Preview {
         reason: answer.reason,
-        approvals,
-        time_lock: if time_lock == 0 { "none".to_owned() } else { duration(time_lock) },
+        approvals: quorums.iter().filter_map(|quorum| quorum.get("approvals")?.as_u64()).sum(),
+        approvers: approver_names(context, quorums),
+        time_lock: if time_lock == 0 { "None".to_owned() } else { duration(time_lock) },
         rules: rules(&decision),
-        amount: full_amount(&context.tokens, amount, asset),
-        destination: address(destination),
+        amount: full_amount(&context.tokens, request.amount, request.asset),
+        asset: asset_and_value(context, request.amount, request.asset),
+        destination: address(&request.destination),
         fee: answer.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
         fee_cap: full_amount(&context.tokens, answer.fee_cap, fee_asset),
-        // The request names the cap that the person has read, even if fees change meanwhile.
-        body: body(Some(answer.fee_cap)).to_string(),
-        key: form.key.clone(),
+        body: body.to_string(),
     })
+}
+
+/// Leaves out the person who requests, because nobody approves their own withdrawal.
+fn approver_names(context: &PageContext, quorums: &[Value]) -> String {
+    let members = quorums.iter().filter_map(|quorum| quorum.get("group")?.as_array()).flatten();
+    let people: BTreeSet<PersonId> = members.filter_map(|id| id.as_str()?.parse().ok()).collect();
+    let others = people.iter().filter(|person| **person != context.caller.person);
+    let names = others.filter_map(|person| context.names.get(person)).map(ToString::to_string);
+    names.collect::<Vec<_>>().join(", ")
 }
 
 /// Reads `1234.56` as an amount of the smallest unit. `None` if it has more decimals than the asset.
@@ -193,6 +421,20 @@ fn units(text: &str, decimals: u8) -> Option<Amount> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_client_is_found_only_by_an_unambiguous_name() {
+        let clients =
+            [("1", "Müller AG"), ("2", "Müller AG"), ("3", "Kalmar")].map(|(id, label)| Named {
+                id: id.to_owned(),
+                label: label.to_owned(),
+                name: format!("{label} …{id}"),
+            });
+        assert_eq!(find_client(&clients, "kal"), Ok(Some("3".to_owned())));
+        assert_eq!(find_client(&clients, "Müller AG …2"), Ok(Some("2".to_owned())));
+        assert!(find_client(&clients, "Müller AG").is_err());
+        assert!(find_client(&clients, "Orion").is_err());
+    }
 
     #[test]
     fn an_amount_is_read_exactly_or_not_at_all() {

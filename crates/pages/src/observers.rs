@@ -9,7 +9,7 @@ use strongroom_domain::{State, TransferId, fact_content, observation::ChainFact}
 
 use crate::{
     escape::Markup,
-    format::time,
+    format::ago,
     frame::{Page, PageContext},
 };
 
@@ -48,7 +48,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let status = context.application.reconciliation_status();
     let observers = status.observers.into_iter().map(|observer| ObserverLine {
         machine: observer.machine,
-        last_entry: observer.last_entry_at.and_then(|at| Some(time(at.parse().ok()?, context.now))),
+        last_entry: observer.last_entry_at.and_then(|at| Some(ago(at.parse().ok()?, context.now))),
     });
     let fact = context.application.bus().read(|state| find_fact(state, id.trim()));
     let offer = fact.map(|fact| OfferedFact {

@@ -1,4 +1,6 @@
 //! `/queue`: approved withdrawals that wait for their time lock. An officer can stop each of them.
+//!
+//! `/withdrawals` lists them too, but an overloaded server answers this page first.
 
 use askama::Template;
 use strongroom_api::{application::Waiting, failure::Failure, rest::Problem};
@@ -7,7 +9,7 @@ use strongroom_projections::Row;
 
 use crate::{
     escape::{Markup, markup},
-    format::{address, amount, badge, time, time_left},
+    format::{Tone, asset_name, copyable_address, full_amount, name, state_as, time, time_left},
     frame::{Page, PageContext},
 };
 
@@ -30,7 +32,9 @@ pub(super) struct Freeze<'a> {
 struct LockedTransfer<'a> {
     id: &'a str,
     amount: Markup,
-    network: &'a str,
+    asset: String,
+    /// Moves between our wallets have none.
+    client: Option<Markup>,
     destination: Markup,
     /// What the policy called the destination.
     known_as: &'a str,
@@ -67,15 +71,16 @@ fn locked<'a>(
 ) -> Result<LockedTransfer<'a>, Failure> {
     let asset: Asset = row.read("asset")?;
     let lock = if *free_at <= context.now {
-        badge("half", "", "Being signed")
+        state_as(Tone::Going, "Time lock is over")
     } else {
         time_left(&free_at.to_string(), context.now)
     };
     Ok(LockedTransfer {
         id: row.text("transaction"),
-        amount: amount(&context.tokens, row.read("amount")?, asset),
-        network: row.text("network"),
-        destination: address(row.text("destination")),
+        amount: full_amount(&context.tokens, row.read("amount")?, asset),
+        asset: asset_name(asset),
+        client: row.get("client").as_str().map(|id| name(row.text("client_label"), id)),
+        destination: copyable_address(row.text("destination")),
         known_as: row.text("destination_label"),
         lock,
         stop: markup(&Stop { transfer: row.text("transaction") }),

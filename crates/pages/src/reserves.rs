@@ -12,7 +12,7 @@ use strongroom_projections::{Filter, RESERVE_REMARKS, RESERVES, Row};
 
 use crate::{
     escape::Markup,
-    format::{amount, badge, full_time, state, time},
+    format::{Tone, full_amount, full_time, state, state_as, time},
     frame::{Page, PageContext},
     overview::{AssetLine, uncovered},
 };
@@ -88,7 +88,7 @@ impl<'a> Sealed<'a> {
             root: row.text("root"),
             uncovered: uncovered(&assets),
             unproven: unproven
-                .map(|(asset, total)| amount(&context.tokens, total.unproven, *asset))
+                .map(|(asset, total)| full_amount(&context.tokens, total.unproven, *asset))
                 .collect(),
         };
         Ok((sealed, assets))
@@ -122,9 +122,9 @@ fn proof(context: &PageContext, row: &Row, remarks: &[Row]) -> Result<Proof, Fai
     let own_remarks = remarks.iter().filter(|remark| epoch(remark) == epoch(row));
     let remarks = own_remarks.map(|remark| RemarkLine {
         remark: match remark.text("remark") {
-            "disputed" => badge("look", "warn", "Disputed"),
-            "confirmed" => badge("done", "", "Confirmed"),
-            _ => badge("done", "", "Delivered to clients"),
+            "disputed" => state_as(Tone::Held, "Disputed"),
+            "confirmed" => state_as(Tone::Paid, "Confirmed"),
+            _ => state_as(Tone::Paid, "Delivered to clients"),
         },
         person: context.person(remark.text("remarked_by")),
         reason: remark.text("reason").to_owned(),
@@ -133,7 +133,15 @@ fn proof(context: &PageContext, row: &Row, remarks: &[Row]) -> Result<Proof, Fai
     Ok(Proof {
         epoch: epoch(row),
         counted: time(row.read("opened_at")?, context.now),
-        state: state(row.text("state")),
+        state: if row.text("state") == SEALED {
+            // Being published doesn't mean that it is good.
+            match Sealed::new(context, row)?.0.uncovered.as_str() {
+                "" => state_as(Tone::Paid, "Covered"),
+                assets => state_as(Tone::Stopped, &format!("Not covered: {assets}")),
+            }
+        } else {
+            state(row.text("state"))
+        },
         remarks: remarks.collect(),
         reason: row.text("reason").to_owned(),
     })

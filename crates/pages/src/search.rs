@@ -9,7 +9,7 @@ use strongroom_api::{
 
 use crate::{
     escape::Markup,
-    format::{name, words},
+    format::{name, short_address, words},
     frame::{Page, PageContext},
 };
 
@@ -29,7 +29,7 @@ struct Search {
 struct ResultLine {
     kind: String,
     name: Markup,
-    id: String,
+    id: Markup,
     /// The page about it. Empty if there is none.
     link: String,
 }
@@ -47,6 +47,7 @@ impl ResultLine {
         let SearchResult { kind, id, label } = result;
         let page = match kind.as_str() {
             "transaction" => "/withdrawals/",
+            "deposit" => "/deposits/",
             "proposal" => "/approvals/",
             "client" => "/clients/",
             "wallet" => "/wallets/",
@@ -55,8 +56,9 @@ impl ResultLine {
             _ => "",
         };
         let link = if page.is_empty() { String::new() } else { format!("{page}{}", encoded(&id)) };
+        let shown_id = if kind == "destination" { short_address(&id) } else { name("", &id) };
         let kind = if kind == "transaction" { "Withdrawal".to_owned() } else { words(&kind) };
-        Self { kind, name: name(&label.unwrap_or_default(), &id), id, link }
+        Self { kind, name: name(&label.unwrap_or_default(), &id), id: shown_id, link }
     }
 }
 
@@ -73,6 +75,7 @@ mod tests {
         };
         assert_eq!(link("wallet", "0193"), "/wallets/0193");
         assert_eq!(link("destination", "a:b&c"), "/withdrawals?destination=a%3Ab%26c");
+        assert_eq!(link("deposit", "0193"), "/deposits/0193");
         assert_eq!(link("key", "0193"), "");
     }
 }

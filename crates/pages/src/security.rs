@@ -1,7 +1,7 @@
 //! `/security`: whether withdrawals work, what is wrong, and who can end it. While the reports are behind the log, it
 //! shows what the server has in memory, so that people can still freeze.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use strongroom_api::{
@@ -10,41 +10,47 @@ use strongroom_api::{
     rest::Problem,
 };
 use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
-use strongroom_domain::{SignerId, Timestamp, charter::Role};
-use strongroom_projections::{FREEZES, Filter, POLICIES, REFUSALS, Report, Row, SIGNERS};
+use strongroom_domain::{SignerId, Timestamp, charter::Role, labels::Labelled};
+use strongroom_projections::{FREEZES, Filter, REFUSALS, Report, Row, SIGNERS};
 use uuid::Uuid;
 
 use crate::{
     day::{DAY_S, DayEvent, day},
     escape::Markup,
-    format::{badge, count, duration, short_id, time, words},
+    format::{Tone, ago, count, duration, short_id, state_as, words},
     frame::{Page, PageContext},
+    freezes::{Stopped, stopped},
+    list::endpoint,
 };
 
 #[derive(Template)]
 #[template(path = "security.html")]
 struct Security<'a> {
     stops_everything: bool,
+    /// The names of those whose withdrawals are stopped. Empty if all withdrawals work.
+    stopped_names: String,
+    /// The interruptions that `stopped` doesn't have.
     interruptions: Vec<Interruption>,
+    stopped: Vec<Stopped>,
     refusal: Option<Refusal<'a>>,
     alarms: Vec<Alarm>,
     /// `None` while the reports are behind the log.
-    day: Option<Markup>,
+    events: Option<Vec<DayEvent>>,
     /// Empty while the reports are behind the log.
     signers: Vec<Signer>,
     log: Option<SignedLog>,
     is_officer: bool,
+    /// Whether the person may read the log, and all freezes and refusals.
+    can_read_history: bool,
 }
 
 /// A signer's refusal to sign for a transfer.
 struct Refusal<'a> {
     transfer: &'a str,
-    short_transfer: String,
     signer: String,
     rule: &'a str,
     reason: &'a str,
     at: Markup,
-    entry: Markup,
 }
 
 struct Alarm {
@@ -74,66 +80,56 @@ struct SignedLog {
     size: Markup,
     age: String,
     signed: usize,
-    witnesses: Vec<Witness>,
+    /// The names of the witnesses that signed it, and still answer.
+    answering: Vec<String>,
+    silent: Vec<SilentWitness>,
 }
 
-struct Witness {
+struct SilentWitness {
     name: String,
-    has_signed: bool,
-    note: String,
+    reason: String,
 }
 
 /// The most rows of each report that are read.
-const ROWS: u32 = 100;
+const MAX_ROWS: u32 = 100;
+/// The most names in the page's first line.
+const MAX_NAMES: usize = 3;
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let refusals = newest(&context, &REFUSALS, "read-refusals").await?;
-    let freezes = newest(&context, &FREEZES, "read-freezes").await?;
-    let policies = newest(&context, &POLICIES, "read-policy").await?;
-    let signers = newest(&context, &SIGNERS, "read-signers").await?;
-    let reports: [(&[Row], DescribeRow); 4] = [
-        (&refusals, refusal_event),
-        (&freezes, freeze_event),
-        (&signers, connection_event),
-        (&policies, policy_event),
-    ];
-    let happened = reports.iter().flat_map(|(rows, describe)| {
-        rows.iter().filter_map(|row| describe(&context, row)).collect::<Vec<_>>()
-    });
-    let interruptions = context.application.interruptions();
-    let figures = context.application.signer_figures();
+    let application = &context.application;
+    let refusals = readable_rows(&context, &REFUSALS, Filter::default()).await?;
+    let freezes = readable_rows(&context, &FREEZES, Filter::equals("state", "in-force")).await?;
+    let signers = signers(&context).await?;
+    let events = day(&context, &refusals, &signers).await?;
+    let interruptions = application.interruptions();
+    let figures = application.signer_figures();
+    let in_use = signers.iter().filter(|row| row.get("retired") != true);
     let page = Security {
         stops_everything: interruptions.iter().any(|interruption| interruption.everything),
-        interruptions,
+        stopped_names: stopped_names(&interruptions),
+        interruptions: without_freezes(interruptions, &freezes),
+        stopped: stopped(&context, &freezes, &signers).await?,
         refusal: refusals.first().and_then(|row| refusal(&context, row)),
-        alarms: context
-            .application
-            .alarms()
-            .into_iter()
-            .map(|open_alarm| alarm(&context, open_alarm))
-            .collect(),
-        day: context.behind.is_none().then(|| day(happened.collect(), context.now)),
-        signers: signers
-            .iter()
-            .filter(|row| row.get("retired") != true)
-            .map(|row| signer(row, &figures))
-            .collect(),
-        log: context.application.checkpoint_view().ok().map(|newest| signed_log(&newest, &signers)),
+        alarms: application.alarms().into_iter().map(|open| alarm(&context, open)).collect(),
+        events: context.behind.is_none().then_some(events),
+        signers: in_use.map(|row| signer(row, &figures)).collect(),
+        log: application.checkpoint_view().ok().map(|newest| signed_log(&newest, &signers)),
         is_officer: context.caller.roles.contains(&Role::Officer),
+        can_read_history: context.may("read-receipt"),
     };
     Ok(context.page("Security", &page))
 }
 
-/// No rows if the person may not read them, or if the reports are behind the log.
-async fn newest(
+/// Reads the newest rows. There are none if the person may not read them, or if the reports are behind the log.
+pub(super) async fn readable_rows(
     context: &PageContext,
     report: &'static Report,
-    operation: &str,
+    filter: Filter,
 ) -> Result<Vec<Row>, Failure> {
-    if context.behind.is_some() || !context.may(operation) {
+    if context.behind.is_some() || !context.may(endpoint(report)?.action) {
         return Ok(Vec::new());
     }
-    context.newest(report, Filter::default(), ROWS).await
+    context.newest(report, filter, MAX_ROWS).await
 }
 
 /// The signer's label, or the end of its id.
@@ -144,9 +140,11 @@ pub(super) fn signer_name(row: &Row, label_column: &str) -> String {
     }
 }
 
-/// Reads the signers for [`name_of_signer`].
+/// Reads the signers, sorted by name.
 pub(super) async fn signers(context: &PageContext) -> Result<Vec<Row>, Failure> {
-    context.newest(&SIGNERS, Filter::default(), ROWS).await
+    let mut signers = readable_rows(context, &SIGNERS, Filter::default()).await?;
+    signers.sort_by_cached_key(|row| signer_name(row, "label"));
+    Ok(signers)
 }
 
 /// The name of the signer with this id.
@@ -155,95 +153,67 @@ pub(super) fn name_of_signer(signer: &str, signers: &[Row]) -> String {
     row.map_or_else(|| short_id(signer), |row| signer_name(row, "label"))
 }
 
-/// Describes a row of a report as an event of the last day. A row knows only the entry that created it, so later
-/// events, such as the end of a freeze, have no link to theirs.
-type DescribeRow = fn(&PageContext, &Row) -> Option<DayEvent>;
-
-fn read_time(row: &Row, column: &str) -> Option<Timestamp> {
-    row.text(column).parse().ok()
+/// `Baltic Mining, Ethereum hot`, or the first names and how many more there are.
+fn stopped_names(interruptions: &[Interruption]) -> String {
+    let mut seen = BTreeSet::new();
+    let distinct = interruptions.iter().filter(|stop| seen.insert(stop.covers.clone()));
+    let mut names: Vec<_> =
+        distinct.map(|stop| stop.label.as_deref().unwrap_or(&stop.covers)).collect();
+    let more = names.len().saturating_sub(MAX_NAMES);
+    names.truncate(MAX_NAMES);
+    if more == 0 { names.join(", ") } else { format!("{} and {more} more", names.join(", ")) }
 }
 
-fn refusal_event(context: &PageContext, row: &Row) -> Option<DayEvent> {
-    Some(DayEvent {
-        at: read_time(row, "refused_at")?,
-        lane: "Refusals by signers",
-        badge: ("stop", "no"),
-        what: format!("{} refused to sign", signer_name(row, "signer_label")),
-        reason: row.text("reason").to_owned(),
-        entry: Some(context.entry(row.position())),
-    })
-}
-
-fn freeze_event(context: &PageContext, row: &Row) -> Option<DayEvent> {
-    let is_lifted = row.text("state") == "lifted";
-    let (column, did, badge, entry) = if is_lifted {
-        ("lifted_at", "Unfrozen", ("done", ""), None)
-    } else {
-        ("set_at", "Frozen", ("stop", "no"), Some(context.entry(row.position())))
-    };
-    Some(DayEvent {
-        at: read_time(row, column)?,
-        lane: "Freezes",
-        badge,
-        what: format!("{did}: {}", row.text("covers")),
-        reason: row.text("reason").to_owned(),
-        entry,
-    })
-}
-
-fn connection_event(_: &PageContext, row: &Row) -> Option<DayEvent> {
-    let (did, badge) = match row.text("state") {
-        "active" => ("is connected", ("done", "")),
-        "unreachable" => ("went offline", ("lost", "warn")),
-        _ => return None,
-    };
-    Some(DayEvent {
-        at: read_time(row, "changed_at")?,
-        lane: "Signers",
-        badge,
-        what: format!("{} {did}", signer_name(row, "label")),
-        reason: row.text("reason").to_owned(),
-        entry: None,
-    })
-}
-
-fn policy_event(context: &PageContext, row: &Row) -> Option<DayEvent> {
-    Some(DayEvent {
-        at: read_time(row, "in_force_since")?,
-        lane: "Policy",
-        badge: ("done", ""),
-        what: format!("Policy {} came into force", row.get("version")),
-        reason: String::new(),
-        entry: Some(context.entry(row.position())),
-    })
+/// Removes the interruptions that the page shows as freezes. An interruption's reason ends with that of its freeze.
+fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec<Interruption> {
+    interruptions.retain(|stop| {
+        !freezes.iter().any(|row| {
+            row.text("covers") == stop.covers && stop.reason.ends_with(row.text("reason"))
+        })
+    });
+    interruptions
 }
 
 /// `None` if it is older than a day.
 fn refusal<'a>(context: &PageContext, row: &'a Row) -> Option<Refusal<'a>> {
-    let at = read_time(row, "refused_at")?;
+    let at: Timestamp = row.text("refused_at").parse().ok()?;
     (context.now < at.plus_seconds(DAY_S)).then(|| Refusal {
         transfer: row.text("transaction"),
-        short_transfer: short_id(row.text("transaction")),
         signer: signer_name(row, "signer_label"),
         rule: row.text("rule"),
         reason: row.text("reason"),
-        at: time(at, context.now),
-        entry: context.entry(row.position()),
+        at: ago(at, context.now),
     })
 }
 
 fn alarm(context: &PageContext, alarm: views::Alarm) -> Alarm {
     let is_mine = context.caller.roles.iter().any(|role| role.name() == alarm.role);
     let is_transfer = alarm.job == Transfers::NAME && Uuid::parse_str(&alarm.subject).is_ok();
+    let subject = context.application.bus().read(|state| {
+        let label = |id| state.labels.of(Labelled::Signer(id)).map(ToString::to_string);
+        readable_subject(&alarm.subject, label)
+    });
     Alarm {
-        about: format!("{} {}", words(&alarm.job), alarm.label.as_ref().unwrap_or(&alarm.subject)),
+        about: format!("{}: {subject}", words(&alarm.job)),
         reason: alarm.reason,
         action: alarm.action,
         who: if is_mine { "You".to_owned() } else { words(&alarm.role) },
-        since: time(alarm.since.parse().unwrap_or_default(), context.now),
+        since: ago(alarm.since.parse().unwrap_or_default(), context.now),
         items: alarm.items,
         transfer: is_transfer.then_some(alarm.subject),
     }
+}
+
+/// Replaces each id by its signer's label, or by its end. The rest stays, because two alarms about one signer can
+/// differ only in a key's id.
+fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<String>) -> String {
+    let mut text = subject.to_owned();
+    for word in subject.split([' ', ',', '/']) {
+        let Ok(id) = Uuid::parse_str(word) else { continue };
+        let name = signer_label(SignerId(id)).unwrap_or_else(|| format!("…{}", short_id(word)));
+        text = text.replace(word, &name);
+    }
+    text
 }
 
 fn describe_figures(figures: &SignerFigures) -> String {
@@ -259,17 +229,17 @@ fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
     let id: Option<SignerId> = row.text("signer").parse().ok();
     let behind = row.get("behind").as_u64();
     let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
-    let (state, note) = match (row.get("quarantined_by").is_null(), behind) {
-        (false, _) => (badge("stop", "no", "Quarantined"), row.text("quarantined_reason")),
-        (true, _) if row.get("offline") == true => (badge("done", "", "Visited by custodians"), ""),
-        (true, None) => (badge("lost", "warn", "Offline"), row.text("reason")),
-        (true, Some(_)) if unusable > 0 => (badge("look", "warn", "Can’t use a key"), ""),
-        (true, Some(0)) => (badge("done", "", "Up to date"), ""),
-        (true, Some(_)) => (badge("half", "", "Reading the log"), ""),
+    let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
+        (false, _) => (Tone::Stopped, "Quarantined", row.text("quarantined_reason")),
+        (true, _) if row.get("offline") == true => (Tone::Paid, "Visited by custodians", ""),
+        (true, None) => (Tone::Held, "Offline", row.text("reason")),
+        (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),
+        (true, Some(0)) => (Tone::Paid, "Ready", ""),
+        (true, Some(_)) => (Tone::Going, "Reading the log", ""),
     };
     Signer {
         name: signer_name(row, "label"),
-        state,
+        state: state_as(tone, word),
         note: note.to_owned(),
         behind: behind.map(count),
         figures: id.and_then(|id| figures.get(&id)).map(describe_figures).unwrap_or_default(),
@@ -283,27 +253,35 @@ fn signed_log(newest: &views::Checkpoint, signers: &[Row]) -> SignedLog {
         let signer = signers.iter().find(|row| row.text("signer") == id);
         signer.map_or_else(|| id.to_owned(), |row| signer_name(row, "label"))
     };
-    let age = |witness: &String| {
-        let last = newest.answers.iter().find(|answer| answer.name == *witness);
-        last.map_or_else(String::new, |last| format!("{} ago", duration(last.age_s)))
-    };
     // A witness that signed the newest checkpoint can have been silent since. Then it is shown only as silent.
     let has_answered =
         |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
-    let signed = newest.cosigned_by.iter().filter(has_answered).map(|witness| Witness {
-        name: name(witness),
-        has_signed: true,
-        note: age(witness),
-    });
-    let silent = newest.silent.iter().map(|silent| Witness {
-        name: name(&silent.name),
-        has_signed: false,
-        note: silent.reason.clone(),
-    });
+    let answering = newest.cosigned_by.iter().filter(has_answered).map(String::as_str).map(name);
+    let silent = newest
+        .silent
+        .iter()
+        .map(|silent| SilentWitness { name: name(&silent.name), reason: silent.reason.clone() });
     SignedLog {
         size: count(newest.size),
         age: duration(newest.age_s),
         signed: newest.cosigned_by.len(),
-        witnesses: signed.chain(silent).collect(),
+        answering: answering.collect(),
+        silent: silent.collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn alarms_about_two_keys_of_one_signer_differ() {
+        let signer = SignerId(Uuid::from_u128(1));
+        let subject = |key: u128| {
+            let subject = format!("{signer} {}", Uuid::from_u128(key));
+            readable_subject(&subject, |id| (id == signer).then(|| "Zurich 1".to_owned()))
+        };
+        assert_eq!(subject(2), "Zurich 1 …00000002");
+        assert_eq!(subject(3), "Zurich 1 …00000003");
     }
 }

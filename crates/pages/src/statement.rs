@@ -5,17 +5,8 @@ use askama::{Template, filters::MaybeSafe};
 
 use crate::{
     escape::{Markup, markup},
-    format::address,
+    format::{address, with_commas},
 };
-
-/// A statement's lines.
-#[derive(Clone, Debug)]
-pub(super) struct Statement<'a> {
-    /// What the proposal does. It begins with a verb in capitals.
-    pub(super) request: Vec<Line<'a>>,
-    /// Who asks, who must approve, until when, and ids.
-    pub(super) frame: Vec<Line<'a>>,
-}
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Line<'a> {
@@ -31,17 +22,11 @@ pub(super) struct Line<'a> {
 /// How many lines a text begins with: the title, an empty line, the approver, the answer and another empty line.
 const OPENING_LINES: usize = 5;
 
-impl<'a> Statement<'a> {
-    pub(super) fn read(text: &'a str) -> Self {
-        let lines: Vec<_> = text.lines().enumerate().skip(OPENING_LINES).collect();
-        let end = lines.iter().position(|(_, line)| line.is_empty()).unwrap_or(lines.len());
-        let (request, frame) = lines.split_at(end);
-        let read = |lines: &[(usize, &'a str)]| {
-            let full = lines.iter().filter(|(_, line)| !line.is_empty());
-            full.map(|(number, line)| Line::read(*number, line)).collect()
-        };
-        Self { request: read(request), frame: read(frame) }
-    }
+/// Reads the lines that say what the proposal does. They begin with a verb in capitals, and end at an empty line.
+fn request_lines(text: &str) -> Vec<Line<'_>> {
+    let lines = text.lines().enumerate().skip(OPENING_LINES);
+    let request = lines.take_while(|(_, line)| !line.is_empty());
+    request.map(|(number, line)| Line::read(number, line)).collect()
 }
 
 impl<'a> Line<'a> {
@@ -82,27 +67,6 @@ impl<'a> Line<'a> {
     }
 }
 
-/// Lines about what is paid, the destination and the cost of a payment. Symbols of tokens can be alike.
-const PAYMENT: &[&str] = &[
-    "Token",
-    "Arrives",
-    "To",
-    "Invoice",
-    "Contract",
-    "Known as",
-    "On",
-    "Of client",
-    "Reference",
-    "Ordered on",
-    "Fee at most",
-];
-/// Lines about unusual facts.
-const UNUSUAL: &[&str] = &["UNUSUAL"];
-/// Lines about policy rules.
-const RULES: &[&str] = &["Rules passed", "Unusual"];
-/// Lines about people and times.
-const PEOPLE: &[&str] = &["Asked by", "Needs", "and", "Time lock", "Valid until"];
-
 /// Consecutive lines that are all items of a list, or all have names.
 struct Run<'a> {
     is_list: bool,
@@ -117,7 +81,9 @@ struct Lines<'a> {
     runs: Vec<Run<'a>>,
 }
 
-fn lines(lines: &[Line<'_>]) -> Markup {
+/// Shows every line of what a statement requests, in its order. The page must also show the whole text.
+pub(super) fn summary(text: &str) -> Markup {
+    let lines = request_lines(text);
     let runs = lines.chunk_by(|line, next| line.name.is_empty() == next.name.is_empty());
     let runs = runs.map(|lines| Run {
         is_list: lines.first().is_some_and(|line| line.name.is_empty()),
@@ -126,91 +92,145 @@ fn lines(lines: &[Line<'_>]) -> Markup {
     markup(&Lines { runs: runs.collect() })
 }
 
-struct Section {
-    id: &'static str,
-    title: &'static str,
-    lines: Markup,
+/// The lines of a payment that only its exact text has. `statement.js` has the same list, and demands all other lines.
+const FOLDED: &[&str] = &[
+    "Fee from",
+    "From wallet",
+    "For account",
+    "Ordered on",
+    "Transfer",
+    "Rules passed",
+    "Unusual",
+];
+
+/// The lines of a payment that an approver sees without opening its exact text.
+pub(super) struct PaymentFacts {
+    pub(super) amount: PaymentFact,
+    pub(super) to: PaymentFact,
+    pub(super) known_as: PaymentFact,
+    /// `None` if the client has no label.
+    pub(super) client: Option<PaymentFact>,
+    pub(super) unusual: Vec<PaymentFact>,
+    /// The network, the highest fee, the token and any other line, in the text's order.
+    pub(super) others: Vec<PaymentFact>,
 }
 
-#[derive(Template)]
-#[template(path = "statement.html")]
-struct Summary<'a> {
-    first: Option<Line<'a>>,
-    shown: Markup,
-    unusual: Vec<Line<'a>>,
-    sections: Vec<Section>,
-    rest: Markup,
+pub(super) struct PaymentFact {
+    /// The line's number in the text, starting at 0.
+    pub(super) number: usize,
+    pub(super) name: String,
+    pub(super) value: String,
 }
 
-/// Removes the lines with these names, and returns them in the order of `names`.
-fn take<'a>(lines: &mut Vec<Line<'a>>, names: &[&str]) -> Vec<Line<'a>> {
-    let (mut taken, rest): (Vec<_>, Vec<_>) =
-        lines.iter().partition(|line| names.contains(&line.name));
-    *lines = rest;
-    taken.sort_by_key(|line| names.iter().position(|name| *name == line.name));
-    taken
+impl PaymentFact {
+    /// Shortens amounts, times and the client exactly as `statement.js` does.
+    fn new(line: &Line<'_>) -> Self {
+        let value = match line.name {
+            "PAY" | "Fee at most" => short_amount(line.value),
+            "UNUSUAL" => short_time(line.value).unwrap_or_else(|| line.value.to_owned()),
+            "Of client" => {
+                let id_and_label = line.value.split_once(", known as ");
+                id_and_label.map_or(line.value, |(_, label)| label).to_owned()
+            }
+            _ => line.value.to_owned(),
+        };
+        Self { number: line.number, name: line.name.to_owned(), value }
+    }
 }
 
-/// Shows a statement's important facts first, and the other lines folded.
-pub(super) fn summary(text: &str) -> Markup {
-    let Statement { mut request, mut frame } = Statement::read(text);
-    let first = if request.is_empty() { None } else { Some(request.remove(0)) };
-    let pays = first.is_some_and(|line| line.name == "PAY");
-    let unusual = take(&mut request, UNUSUAL);
-    let rules = take(&mut request, RULES);
-    // Other proposals show every line in its order.
-    let shown = if pays { take(&mut request, PAYMENT) } else { std::mem::take(&mut request) };
-    let people = take(&mut frame, PEOPLE);
-    request.append(&mut frame);
-    let sections = [("who", "Who and when", people), ("rules", "Policy rules", rules)];
-    let sections = sections.into_iter().filter(|(.., section_lines)| !section_lines.is_empty());
-    let sections = sections.map(|(id, title, section_lines)| Section {
-        id,
-        title,
-        lines: lines(&section_lines),
-    });
-    markup(&Summary {
-        first,
-        shown: lines(&shown),
-        unusual,
-        sections: sections.collect(),
-        rest: lines(&request),
-    })
+/// `1250.50000000 LTC (125050000000 litoshi)` becomes `1,250.5 LTC`. Nothing is rounded.
+fn short_amount(quantity: &str) -> String {
+    let brief = quantity.split(" (").next().unwrap_or_default();
+    let (padded, unit) = brief.split_once(' ').unwrap_or((brief, ""));
+    let has_decimals = padded.contains('.');
+    let number =
+        if has_decimals { padded.trim_end_matches('0').trim_end_matches('.') } else { padded };
+    format!("{} {unit}", with_commas(number))
+}
+
+/// `… only since 2026-12-26T11:00:11.505126Z` becomes `… only since 2026-12-26 11:00 UTC`. `None` for other facts.
+fn short_time(fact: &str) -> Option<String> {
+    let (words, time) = fact.split_once(" only since ")?;
+    let minute = time.get(.."2026-12-26T11:00".len())?.replace('T', " ");
+    Some(format!("{words} only since {minute} UTC"))
+}
+
+impl PaymentFacts {
+    /// `None` if the statement isn't about a payment.
+    pub(super) fn read(text: &str) -> Option<Self> {
+        let lines = request_lines(text);
+        if lines.first()?.name != "PAY" {
+            return None;
+        }
+        let shown = lines.iter().filter(|line| !FOLDED.contains(&line.name));
+        let (unusual, mut others): (Vec<_>, Vec<_>) =
+            shown.map(PaymentFact::new).partition(|fact| fact.name == "UNUSUAL");
+        let mut take = |name: &str| {
+            let index = others.iter().position(|fact| fact.name == name)?;
+            Some(others.remove(index))
+        };
+        let amount = take("PAY")?;
+        let to = take("To")?;
+        let known_as = take("Known as")?;
+        let client = take("Of client");
+        Some(Self { amount, to, known_as, client, unusual, others })
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Statement, summary};
+    use super::*;
 
-    const TEXT: &str = "Strongroom approval statement, version 1\n\nI, approver x,\nAPPROVE the \
-    following.\n\nCHANGE RIGHTS of person 1\n  - role officer\n    role viewer\nTo:           rltc1q\n\
-    PAY           1.0 LTC (100000000 litoshi)\n\nAsked by:     person 2\nNeeds:        2 of 3 \
-    approvers\nand:          1 of 2 approvers\n";
+    const OPENING: &str =
+        "Strongroom approval statement, version 1\n\nI, approver x,\nAPPROVE the following.\n\n";
 
     #[test]
     fn every_line_is_read_and_says_where_it_stands() {
-        let statement = Statement::read(TEXT);
-        let names = |lines: &[super::Line<'_>]| -> Vec<String> {
-            lines.iter().map(|line| line.name.to_owned()).collect()
-        };
-        assert_eq!(names(&statement.request), ["", "", "", "To", "PAY"]);
-        assert_eq!(names(&statement.frame), ["Asked by", "Needs", "and"]);
-        let changes: Vec<_> = statement.request.iter().map(super::Line::changes).collect();
+        let text = format!(
+            "{OPENING}CHANGE RIGHTS of person 1\n  - role officer\n    role viewer\nTo:           rltc1q\n\
+             PAY           1.0 LTC (100000000 litoshi)\n\nAsked by:     person 2\n"
+        );
+        let lines = request_lines(&text);
+        let names: Vec<_> = lines.iter().map(|line| line.name).collect();
+        assert_eq!(names, ["", "", "", "To", "PAY"]);
+        let changes: Vec<_> = lines.iter().map(Line::changes).collect();
         assert_eq!(changes, [false, true, false, false, false]);
-        for line in statement.request.iter().chain(&statement.frame) {
-            let whole = TEXT.lines().nth(line.number).unwrap();
+        let page = summary(&text).0;
+        for line in &lines {
+            let whole = text.lines().nth(line.number).unwrap();
             assert_eq!(&whole[line.from..], line.value);
+            assert_eq!(page.matches(&format!("data-line=\"{}\"", line.number)).count(), 1);
         }
+        assert!(PaymentFacts::read(&text).is_none());
     }
 
     #[test]
-    fn a_payments_token_and_client_are_shown_at_once() {
-        let text = "1\n\n3\n4\n\nPAY           5 USDC\nToken:        usdc, contract 0xfake\nTo:           a\n\
-            From wallet:  b\nOf client:    Aurora\n";
-        let page = summary(text).0;
-        let (shown, folded) = page.split_once("Everything else").unwrap();
-        assert!(shown.contains("0xfake") && shown.contains("Aurora"), "{shown}");
-        assert!(folded.contains("From wallet"), "{folded}");
+    fn a_payment_shows_all_lines_that_are_not_listed() {
+        let text = format!(
+            "{OPENING}PAY           5.50 USDC (550 base units)\nToken:        usdc, contract 0xfake\n\
+             To:           a\nKnown as:     desk\nFrom wallet:  b\nNew line:     c\n\
+             Of client:    1, known as Aurora, known as B\nUNUSUAL:      u\nUNUSUAL:      v\n"
+        );
+        let facts = PaymentFacts::read(&text).unwrap();
+        let values = |facts: &[PaymentFact]| -> Vec<String> {
+            facts.iter().map(|fact| fact.value.clone()).collect()
+        };
+        assert_eq!(values(&facts.others), ["usdc, contract 0xfake", "c"]);
+        assert_eq!(values(&facts.unusual), ["u", "v"]);
+        assert_eq!(values(&[facts.amount, facts.to, facts.known_as]), ["5.5 USDC", "a", "desk"]);
+        assert_eq!(facts.client.unwrap().value, "Aurora, known as B");
+    }
+
+    #[test]
+    fn an_amount_loses_only_its_last_zeros_and_its_bracket() {
+        for (quantity, short) in [
+            ("12.750000000000000000 ETH (12750000000000000000 wei)", "12.75 ETH"),
+            ("0.000000000000000001 ETH (1 wei)", "0.000000000000000001 ETH"),
+            ("250000.000000 USDC (250000000000 base units)", "250,000 USDC"),
+            ("100 of item 70 of PUNK", "100 of item 70 of PUNK"),
+        ] {
+            assert_eq!(short_amount(quantity), short);
+        }
     }
 
     #[test]
@@ -223,28 +243,8 @@ mod tests {
 
     #[test]
     fn a_text_of_any_form_is_read() {
-        for text in ["", "\n", "a\nb\n\n\n\n", "1\n2\n3\n4\n5\n:\n  \n"] {
-            let _ = Statement::read(text);
-        }
-    }
-
-    #[test]
-    fn nothing_that_the_text_says_is_left_out_or_said_twice() {
-        let opening = "Strongroom approval statement, version 1\n\nI, approver x,\nAPPROVE the following.\n\n";
-        for body in [
-            "PAY           1 LTC (100 litoshi)\nArrives:      0\nTo:           a\nInvoice:      i\nContract:     c\n\
-         Rules passed: r\nUNUSUAL:      u\nTransfer:     t\n\nAsked by:     person 2\n\
-         and:          b\nLog:          l\n",
-            "CHANGE WHO MUST AGREE\ntoday:\n  one\nfrom then on:\n  two\n\nAsked by:     person 2\n",
-            "PUT IN FORCE  policy version 2\n  + rule: x\n\nLog:          l\n",
-        ] {
-            let text = format!("{opening}{body}");
-            let page = summary(&text).0;
-            let statement = Statement::read(&text);
-            for line in statement.request.iter().chain(&statement.frame) {
-                let tied = format!("data-line=\"{}\"", line.number);
-                assert_eq!(page.matches(&tied).count(), 1, "{}", line.value);
-            }
+        for text in ["", "\n", "a\nb\n\n\n\n", "1\n2\n3\n4\n5\n:\n  \n", "1\n2\n3\n4\n5\nPAY  \n"] {
+            assert!(PaymentFacts::read(text).is_none());
         }
     }
 }

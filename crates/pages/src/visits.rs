@@ -9,7 +9,7 @@ use strongroom_projections::{Row, VISITS};
 
 use crate::{
     escape::Markup,
-    format::{badge, short_id, time, words},
+    format::{Tone, ago, short_id, state_as, words},
     frame::{Page, PageContext},
     security::{name_of_signer, signers},
 };
@@ -48,7 +48,7 @@ struct Line {
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&VISITS).await?;
+    let listing = context.list(&VISITS, &[]).await?;
     let signers = signers(&context).await?;
     let page = Visits {
         waiting: waiting(&context, &signers),
@@ -77,7 +77,7 @@ fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
             transfer: is_transfer.then_some(item),
             reason: waiting.reason,
             signers: names.join(", "),
-            since: time(waiting.since, context.now),
+            since: ago(waiting.since, context.now),
         })
     });
     unvisited.collect()
@@ -92,13 +92,13 @@ fn line(context: &PageContext, row: &Row, signers: &[Row]) -> Result<Line, Failu
     Ok(Line {
         signer: name_of_signer(row.text("signer"), signers),
         number: row.read("number")?,
-        visited: time(row.read("visited_at")?, context.now),
+        visited: ago(row.read("visited_at")?, context.now),
         custodians: custodians.join(", "),
         signed: row.get("signed").as_array().map_or(0, Vec::len),
         refused: refused.collect(),
         seal: match row.text("seal_before") {
-            "" => badge("done", "", seal),
-            before => badge("look", "warn", &format!("{seal}, before {before}")),
+            "" => state_as(Tone::Paid, seal),
+            before => state_as(Tone::Held, &format!("{seal}, before {before}")),
         },
         entry: context.entry(row.position()),
     })

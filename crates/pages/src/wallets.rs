@@ -1,60 +1,170 @@
 //! `/wallets`: all wallets, and what each holds.
 
-use std::time::Duration;
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use askama::Template;
+use serde::Deserialize;
 use strongroom_api::{
     failure::Failure,
     rest::{Id, Problem},
 };
-use strongroom_domain::{Amount, Asset, Network, Timestamp, WalletId, charter::Role};
+use strongroom_domain::{
+    Amount, Asset, Network, Timestamp, WalletId, ceiling_of, charter::Role, freeze::FreezeScope,
+};
 use strongroom_node_clients::Liquidity;
-use strongroom_projections::{Filter, HOLDINGS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
+use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
 use tokio::time::timeout;
 
 use crate::{
     escape::Markup,
-    format::{address, amount, count, name, time, words},
+    format::{
+        Tone, asset_name, confirmations, copyable_address, copyable_id, count, full_amount,
+        list_amount, name, network_name, plain, state_as, thousandths, time, value, words,
+    },
     frame::{Page, PageContext},
-    withdrawals::waiting,
+    freezes::frozen_scopes,
+    list::ListFilter,
+    overview::asset_totals,
 };
+
+/// The most assets that the list shows of one wallet.
+const MAX_LISTED_ASSETS: usize = 3;
+/// The most assets that a wallet's page shows. Each item of a collection is one.
+const MAX_SHOWN_ASSETS: usize = 100;
 
 #[derive(Template)]
 #[template(path = "wallets.html")]
 struct Wallets {
+    /// What all wallets hold, whatever the filter says: a value, or a number of assets.
+    held: String,
+    /// The part of the value that is in cold wallets, in percent. `None` without a value.
+    cold: Option<String>,
+    can_create: bool,
+    currency: String,
     filter: Markup,
-    lines: Vec<Line>,
+    is_narrowed: bool,
+    lines: Vec<WalletLine>,
     next: Option<String>,
 }
 
-struct Line {
+struct WalletLine {
     id: String,
     name: Markup,
     network: String,
     tier: String,
-    is_replaced: bool,
-    waiting: String,
-    addresses: Markup,
-    created: Markup,
+    value: String,
+    /// In thousandths of what all wallets hold. `None` if a price is missing.
+    share: Option<u128>,
+    amounts: Vec<Markup>,
+    unlisted_assets: usize,
+    runs_low: bool,
+    status: Markup,
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&WALLETS).await?;
-    let lines = listing.rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?;
-    let page = Wallets { filter: listing.filter, lines, next: listing.next };
+    let listing = context.list(&WALLETS, &[ListFilter::Search("Name or ID")]).await?;
+    let freezes = frozen_scopes(&context);
+    let mut totals = asset_totals(&context).await?;
+    totals.retain(|total| !total.held.is_zero());
+    let held_value = context.total(totals.iter().map(|total| (total.asset, total.held)));
+    let held_value = held_value.filter(|_| !totals.is_empty());
+    let cold_value = context.total(totals.iter().map(|total| (total.asset, total.cold)));
+    let lines = listing.rows.iter().map(|row| line(&context, row, &freezes, held_value));
+    let mut lines = lines.collect::<Result<Vec<_>, _>>()?;
+    lines.sort_by_key(|line| Reverse(line.share));
+    let currency = context.currency();
+    let cold_share = cold_value.zip(held_value).map(|(cold, held)| thousandths(cold, held));
+    let page = Wallets {
+        held: match (held_value, totals.len()) {
+            (Some(held), _) => format!("{} {currency}", value(held)),
+            (None, 0) => "nothing".to_owned(),
+            (None, 1) => "1 asset".to_owned(),
+            (None, assets) => format!("{assets} assets"),
+        },
+        cold: cold_share.map(|share| Amount::new(share).with_decimals(1)),
+        can_create: context.may("request-key"),
+        currency,
+        filter: listing.filter,
+        is_narrowed: listing.is_narrowed,
+        lines,
+        next: listing.next,
+    };
     Ok(context.page("Wallets", &page))
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
-    Ok(Line {
+fn line(
+    context: &PageContext,
+    row: &Row,
+    freezes: &BTreeSet<FreezeScope>,
+    value_of_all: Option<Amount>,
+) -> Result<WalletLine, Failure> {
+    let mut holdings = holdings(row)?;
+    let runs_low = runs_low(context, row, &holdings)?;
+    holdings.retain(|(_, held)| !held.is_zero());
+    let held_value = context.total(holdings.iter().copied());
+    let listed = holdings.iter().take(MAX_LISTED_ASSETS);
+    Ok(WalletLine {
         id: row.text("wallet").to_owned(),
         name: name(row.text("label"), row.text("wallet")),
-        network: row.text("network").to_owned(),
-        tier: words(row.text("tier")),
-        is_replaced: !row.get("successor").is_null(),
-        waiting: row.text("waiting").to_owned(),
-        addresses: count(row.read("address_count")?),
-        created: time(row.read("created_at")?, context.now),
+        network: network_name(row.read("network")?),
+        tier: row.text("tier").to_owned(),
+        value: held_value.map_or_else(|| "no price".to_owned(), value),
+        share: held_value.zip(value_of_all).map(|(part, whole)| thousandths(part, whole)),
+        amounts: listed.map(|(asset, held)| list_amount(&context.tokens, *held, *asset)).collect(),
+        unlisted_assets: holdings.len().saturating_sub(MAX_LISTED_ASSETS),
+        runs_low,
+        status: status(row, freezes, runs_low)?,
+    })
+}
+
+/// An item of a wallet's column `holdings`.
+#[derive(Deserialize)]
+struct BookedHolding {
+    asset: Asset,
+    custody: Sides,
+}
+
+fn holdings(row: &Row) -> Result<Vec<(Asset, Amount)>, Failure> {
+    let booked: Vec<BookedHolding> = row.read("holdings")?;
+    let held = |sides: Sides| sides.debits.checked_sub(sides.credits).unwrap_or(Amount::ZERO);
+    Ok(booked.into_iter().map(|holding| (holding.asset, held(holding.custody))).collect())
+}
+
+/// Returns `true` if the wallet holds less of an asset than the policy's ceiling calls low.
+fn runs_low(
+    context: &PageContext,
+    row: &Row,
+    holdings: &[(Asset, Amount)],
+) -> Result<bool, Failure> {
+    let id: WalletId = row.read("wallet")?;
+    let network: Network = row.read("network")?;
+    // A wallet that never got any of its network's coins has no row for them.
+    let mut amounts = BTreeMap::from([(network.native_asset(), Amount::ZERO)]);
+    amounts.extend(holdings.iter().copied());
+    let is_low = context.application.bus().read(|state| {
+        amounts.iter().any(|(asset, held)| {
+            ceiling_of(state, id, *asset).ok().flatten().is_some_and(|ceiling| *held < ceiling.low)
+        })
+    });
+    Ok(is_low && row.get("successor").is_null())
+}
+
+fn status(row: &Row, freezes: &BTreeSet<FreezeScope>, runs_low: bool) -> Result<Markup, Failure> {
+    let scopes = [FreezeScope::Everything, FreezeScope::Wallet(row.read("wallet")?)];
+    Ok(if scopes.iter().any(|scope| freezes.contains(scope)) {
+        state_as(Tone::Stopped, "Frozen")
+    } else if !row.get("successor").is_null() {
+        state_as(Tone::Ended, "Replaced")
+    } else if runs_low {
+        state_as(Tone::Held, "Runs low")
+    } else if !row.text("waiting").is_empty() {
+        state_as(Tone::Waits, "Waits")
+    } else {
+        plain("Active")
     })
 }
 
@@ -62,56 +172,95 @@ fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
 #[template(path = "wallet.html")]
 struct Wallet<'a> {
     id: &'a str,
+    copyable_id: Markup,
     name: Markup,
-    network: &'a str,
+    /// Approvers rely on a wallet's label, so only the first one needs no quorum.
+    is_named: bool,
+    can_name: bool,
+    network: String,
     tier: String,
-    key: &'a str,
+    status: Markup,
+    key: Markup,
+    /// Such as `2 of 3 signers`. Empty if the person may not read keys.
+    signers: String,
+    addresses: Markup,
     successor: Option<&'a str>,
     waiting: &'a str,
     created: Markup,
     entry: Markup,
-    holdings: Vec<Holding>,
+    holdings: Vec<HoldingLine>,
+    unlisted_assets: usize,
     node: Option<OwnNode>,
     is_officer: bool,
 }
 
-struct Holding {
-    asset: Asset,
+struct HoldingLine {
+    asset: String,
     held: Markup,
+    /// With its currency. Empty without a price.
+    value: String,
 }
-
-/// A wallet holds the network's coins and the tokens that the policy admits, so there are few.
-const HOLDINGS_SHOWN: u32 = 100;
 
 pub(super) async fn wallet(context: PageContext, Id(id): Id<WalletId>) -> Result<Page, Problem> {
     let row = context.application.row(&context.caller, &WALLETS, id).await?;
-    let network = row.read("network").map_err(Failure::from)?;
-    let node = own_node(&context, id, network).await?;
-    let holdings = context.newest(&HOLDINGS, Filter::equals("wallet", id), HOLDINGS_SHOWN).await?;
-    let holdings = holdings.iter().map(|row| holding(&context, row));
-    let created = row.read("created_at").map_err(Failure::from)?;
-    let page = Wallet {
-        id: row.text("wallet"),
-        name: name(row.text("label"), row.text("wallet")),
-        network: row.text("network"),
-        tier: words(row.text("tier")),
-        key: row.text("key"),
-        successor: row.get("successor").as_str(),
-        waiting: row.text("waiting"),
-        created: time(created, context.now),
-        entry: context.entry(row.position()),
-        holdings: holdings.collect::<Result<_, _>>()?,
-        node,
-        is_officer: context.caller.roles.contains(&Role::Officer),
-    };
-    Ok(context.page("Wallet", &page))
+    Ok(context.page("Wallet", &details(&context, id, &row).await?))
 }
 
-fn holding(context: &PageContext, row: &Row) -> Result<Holding, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let booked: Sides = row.read("custody")?;
-    let held = booked.debits.checked_sub(booked.credits).unwrap_or(Amount::ZERO);
-    Ok(Holding { asset, held: amount(&context.tokens, held, asset) })
+async fn details<'a>(
+    context: &PageContext,
+    id: WalletId,
+    row: &'a Row,
+) -> Result<Wallet<'a>, Failure> {
+    let network: Network = row.read("network")?;
+    let node = own_node(context, id, network).await?;
+    let freezes = frozen_scopes(context);
+    let signers = signers(context, row.text("key")).await?;
+    let holdings = holdings(row)?;
+    let is_named = !row.text("label").is_empty();
+    let shown = holdings.iter().take(MAX_SHOWN_ASSETS);
+    Ok(Wallet {
+        id: row.text("wallet"),
+        copyable_id: copyable_id(row.text("wallet")),
+        name: name(row.text("label"), row.text("wallet")),
+        is_named,
+        can_name: context.may(if is_named { "propose-rename" } else { "change-label" }),
+        network: network_name(network),
+        tier: words(row.text("tier")),
+        status: status(row, &freezes, runs_low(context, row, &holdings)?)?,
+        key: copyable_id(row.text("key")),
+        signers,
+        addresses: count(row.read("address_count")?),
+        successor: row.get("successor").as_str(),
+        waiting: row.text("waiting"),
+        created: time(row.read("created_at")?, context.now),
+        entry: context.entry(row.position()),
+        holdings: shown.map(|(asset, held)| holding_line(context, *asset, *held)).collect(),
+        unlisted_assets: holdings.len().saturating_sub(MAX_SHOWN_ASSETS),
+        node,
+        is_officer: context.caller.roles.contains(&Role::Officer),
+    })
+}
+
+fn holding_line(context: &PageContext, asset: Asset, held: Amount) -> HoldingLine {
+    let with_currency = |hundredths| format!("{} {}", value(hundredths), context.currency());
+    HoldingLine {
+        asset: asset_name(asset),
+        held: full_amount(&context.tokens, held, asset),
+        value: context.valuation(held, asset).map(with_currency).unwrap_or_default(),
+    }
+}
+
+async fn signers(context: &PageContext, key: &str) -> Result<String, Failure> {
+    if !context.may("read-key") {
+        return Ok(String::new());
+    }
+    Ok(key_holders(&context.application.row(&context.caller, &KEYS, key).await?))
+}
+
+/// `2 of 3 signers`, for a row of `KEYS`.
+pub(super) fn key_holders(key: &Row) -> String {
+    let holders = key.get("participants").as_array().map_or(0, Vec::len);
+    format!("{} of {holders} signers", key.get("threshold"))
 }
 
 /// The node of ours that has the wallet's money.
@@ -186,7 +335,7 @@ fn node_funds(
     at: Timestamp,
     liquidity: &Liquidity,
 ) -> NodeFunds {
-    let shown = |units| amount(&context.tokens, units, network.native_asset());
+    let shown = |units| full_amount(&context.tokens, units, network.native_asset());
     NodeFunds {
         at: time(at, context.now),
         can_send: shown(liquidity.can_send),
@@ -194,8 +343,8 @@ fn node_funds(
         total: shown(liquidity.total),
         in_channels: shown(liquidity.in_channels),
         in_limbo: shown(liquidity.in_limbo),
-        node: address(liquidity.node.as_str()),
-        fills: address(liquidity.fills.as_str()),
+        node: copyable_address(liquidity.node.as_str()),
+        fills: copyable_address(liquidity.fills.as_str()),
     }
 }
 
@@ -204,8 +353,8 @@ fn payment(context: &PageContext, row: &Row) -> Result<Payment, Failure> {
     let since = approved_at.plus_seconds(row.read("delay_s")?);
     Ok(Payment {
         id: row.text("transaction").to_owned(),
-        amount: amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        waiting: waiting(context, row)?,
+        amount: full_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
+        waiting: confirmations(row).unwrap_or_else(|| row.text("waiting").to_owned()),
         since: time(since, context.now),
     })
 }
@@ -220,10 +369,17 @@ mod tests {
         let problem = Some("no connection".to_owned());
         let page = markup(&Wallet {
             id: "1",
+            copyable_id: plain("1"),
             name: name("", "1"),
-            network: "",
+            is_named: false,
+            can_name: false,
+            network: String::new(),
             tier: String::new(),
-            key: "2",
+            status: plain(""),
+            key: plain("2"),
+            signers: String::new(),
+            addresses: count(0),
+            unlisted_assets: 0,
             successor: None,
             waiting: "",
             created: count(0),

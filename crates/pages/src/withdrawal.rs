@@ -1,60 +1,65 @@
 //! `/withdrawals/{id}`: one withdrawal, from its request to its end. The timeline has a step for each log entry that
-//! says something new, and a bar shows how long each phase took. If a signer refused a transaction, the page compares
-//! what the transaction does with what was approved.
+//! says something new. If a signer refused a transaction, the page compares what the transaction does with what was
+//! approved.
 
 use askama::Template;
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_api::{
     failure::Failure,
-    rest::{Id, Problem},
+    rest::{Id, Problem, encoded},
 };
-use strongroom_domain::{Amount, Asset, Timestamp, Tokens, TransferId, charter::Role};
+use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId, charter::Role};
 use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
-    approvals::{Button, answerer},
+    approvals::answerer,
     escape::{Markup, markup},
     format::{
-        address, amount, badge, compared_address, duration, entry, exact_time, full_amount, name,
-        percent, seconds_between, short_address, short_id, words,
+        Tone, asset_name, compared_address, copyable_address, copyable_id, duration, entry,
+        exact_time, explorer_link, full_amount, name, short_id, state_as, value,
     },
     frame::{Page, PageContext},
     list::endpoint,
     queue::Stop,
-    withdrawals::{is_in_progress, waiting},
+    withdrawals::{
+        CLIENT_FROZEN, WALLET_FROZEN, covering_freezes, destination_name, is_in_progress,
+        stopping_freeze, waiting,
+    },
 };
 
 #[derive(Template)]
 #[template(path = "withdrawal.html")]
 struct Withdrawal<'a> {
     id: &'a str,
+    short_id: Markup,
     amount: Markup,
-    worth: Markup,
-    phases: Option<Markup>,
+    asset: String,
     includes_fee: bool,
     destination: Markup,
-    short_destination: Markup,
+    destination_name: Markup,
     to_contract: bool,
     known_as: &'a str,
     /// The order's number in the accounting system, and its day. Empty if it has none.
     reference: &'a str,
     ordered: &'a str,
-    client: Option<&'a str>,
-    client_name: Markup,
-    wallet: &'a str,
-    wallet_name: Markup,
-    /// What the network took.
+    owners: Markup,
+    /// The fee that the network took.
     fee: Option<Markup>,
     fee_cap: Markup,
-    state: String,
+    /// The end of the first sentence, such as `is paid`.
+    progress: String,
     waiting: String,
+    /// The freeze that stops it, in words.
+    freeze: Option<&'static str>,
     /// The proposal, if this person can answer it.
     to_answer: Option<&'a str>,
+    /// The link to the form, filled in for the same client and destination.
+    repeat: Option<String>,
     steps: Vec<Step>,
     entries: Vec<EntryLine<'a>>,
     stop: Option<Markup>,
-    cancel: Option<Markup>,
+    can_cancel: bool,
 }
 
 /// A log entry about the withdrawal.
@@ -63,70 +68,62 @@ struct EntryLine<'a> {
     link: Markup,
 }
 
-/// A step of the timeline.
-struct Step {
-    shape: &'static str,
-    class: &'static str,
-    title: String,
+/// A step of a payment's timeline, for `steps.html`.
+pub(super) struct Step {
+    pub(super) tone: Tone,
+    pub(super) title: String,
     /// The time and the log entry. Steps that haven't happened have none.
-    at: Option<Markup>,
-    text: String,
-    /// The transaction's id on the blockchain, if the step is about one.
-    transaction: String,
-    rules: Option<Markup>,
-    /// What a refused transaction does, beside what was approved.
-    refused: Option<Markup>,
+    pub(super) at: Option<Markup>,
+    pub(super) text: String,
+    /// The step's transaction, the policy's rules, or a comparison.
+    pub(super) detail: Option<Markup>,
 }
 
 #[derive(Template)]
-#[template(path = "phases.html")]
-struct Phases {
-    phases: Vec<Phase>,
+#[template(path = "payment-owners.html")]
+struct PaymentOwners<'a> {
+    /// Moves between our wallets have none.
+    client: Option<&'a str>,
+    client_name: Markup,
+    is_client_frozen: bool,
+    wallet: &'a str,
+    wallet_name: Markup,
+    is_wallet_frozen: bool,
 }
 
-/// A phase of the withdrawal, drawn as a part of a bar.
-struct Phase {
-    name: &'static str,
-    class: &'static str,
-    place: String,
-    width: String,
-    lasts: String,
-    is_open: bool,
+/// The facts about a transfer's or a deposit's client and wallet.
+pub(super) fn owners(context: &PageContext, row: &Row) -> Markup {
+    let freezes = covering_freezes(context, row);
+    markup(&PaymentOwners {
+        client: row.get("client").as_str(),
+        client_name: name(row.text("client_label"), row.text("client")),
+        is_client_frozen: freezes.contains(&CLIENT_FROZEN),
+        wallet: row.text("wallet"),
+        wallet_name: name(row.text("wallet_label"), row.text("wallet")),
+        is_wallet_frozen: freezes.contains(&WALLET_FROZEN),
+    })
 }
 
-/// How long each phase took. `None` if everything happened at once.
-fn phases(item: &Value, row: &Row, now: Timestamp) -> Result<Option<Markup>, Failure> {
-    let is_open = is_in_progress(row);
-    let end = if is_open { now } else { row.read("changed_at")? };
-    let requested: Timestamp = row.read("requested_at")?;
-    let delay_s: u64 = row.read("delay_s")?;
-    let approved: Option<Timestamp> = row.read("approved_at")?;
-    let time = |value: &Value, field| text(value, field).parse::<Timestamp>().ok();
-    // People are asked at once, unless compliance must clear it first.
-    let proposed = item.get("proposal").and_then(|proposal| time(proposal, "opened_at"));
-    let signed =
-        list(item, "attempts").iter().filter_map(|attempt| time(attempt, "signed_at")).min();
-    let begins = [
-        ("Compliance", "check", Some(requested)),
-        ("Approvals", "ask", proposed),
-        ("Time lock", "lock", approved.filter(|_| delay_s > 0)),
-        ("Signing", "sign", approved.map(|at| at.plus_seconds(delay_s))),
-        ("Confirmations", "chain", signed),
-    ];
-    let begun = begins.into_iter().filter_map(|(name, class, at)| Some((name, class, at?)));
-    let begun: Vec<_> = begun.filter(|(_, _, at)| *at <= end).collect();
-    let ends = begun.iter().skip(1).map(|(_, _, next)| *next).chain([end]);
-    let total_s = seconds_between(requested, end);
-    let phases = begun.iter().zip(ends).map(|(&(name, class, at), until)| Phase {
-        name,
-        class,
-        place: percent(seconds_between(requested, at), total_s),
-        width: percent(seconds_between(at, until), total_s),
-        lasts: duration(seconds_between(at, until)),
-        is_open: is_open && until == end,
-    });
-    let phases = phases.filter(|phase| phase.is_open || phase.lasts != duration(0)).collect();
-    Ok((total_s > 0).then(|| markup(&Phases { phases })))
+/// `Ether, now 44,880 USD`. Without a current price it is only the name.
+pub(super) fn asset_and_value(context: &PageContext, amount: Amount, asset: Asset) -> String {
+    match context.valuation(amount, asset) {
+        Some(cents) => {
+            format!("{}, now {} {}", asset_name(asset), value(cents), context.currency())
+        }
+        None => asset_name(asset),
+    }
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = "<p>{{ id }} {{ explorer }}</p>")]
+struct TransactionLine {
+    id: Markup,
+    explorer: Markup,
+}
+
+/// A transaction's id to copy, and the link to a block explorer.
+pub(super) fn transaction_line(network: Network, id: &str) -> Markup {
+    markup(&TransactionLine { id: copyable_id(id), explorer: explorer_link(network, id) })
 }
 
 #[derive(Template)]
@@ -165,7 +162,7 @@ fn compare_payments(
     actual: Option<&Payment>,
 ) -> [ComparisonLine; 2] {
     let paid = |payment: &Payment| (payment.amount, payment.asset);
-    let shown = |payment: &Payment| amount(tokens, payment.amount, payment.asset);
+    let shown = |payment: &Payment| full_amount(tokens, payment.amount, payment.asset);
     let address = |payment: &Payment, other: Option<&Payment>| {
         compared_address(&payment.to, &other.unwrap_or(payment).to)
     };
@@ -198,6 +195,7 @@ struct TimeAndEntry {
 #[derive(Template)]
 #[template(path = "rules.html")]
 struct Rules<'a> {
+    passed: usize,
     rules: Vec<RuleLine<'a>>,
 }
 
@@ -209,16 +207,19 @@ struct RuleLine<'a> {
 
 /// `decision` is that of a transfer, as the log has it.
 pub(super) fn rules(decision: &Value) -> Option<Markup> {
-    let verdicts = decision.get("verdicts")?.as_array()?.iter();
-    let rules = verdicts.map(|verdict| {
-        let passed = verdict.get("passed").and_then(Value::as_bool).unwrap_or_default();
-        let (shape, class, word) =
-            if passed { ("done", "", "Passed") } else { ("stop", "no", "Refused") };
-        let rule = text(verdict, "rule");
-        let reason = text(verdict, "reason");
-        RuleLine { verdict: badge(shape, class, word), rule, reason }
+    let verdicts = decision.get("verdicts")?.as_array()?;
+    let has_passed = |verdict: &Value| verdict.get("passed") == Some(&Value::Bool(true));
+    let rules = verdicts.iter().map(|verdict| RuleLine {
+        verdict: if has_passed(verdict) {
+            state_as(Tone::Paid, "Passed")
+        } else {
+            state_as(Tone::Stopped, "Refused")
+        },
+        rule: text(verdict, "rule"),
+        reason: text(verdict, "reason"),
     });
-    Some(markup(&Rules { rules: rules.collect() }))
+    let passed = verdicts.iter().filter(|verdict| has_passed(verdict)).count();
+    Some(markup(&Rules { passed, rules: rules.collect() }))
 }
 
 fn text<'a>(value: &'a Value, field: &str) -> &'a str {
@@ -255,7 +256,7 @@ fn withdrawal<'a>(
     let waits_for_me = |id: &&str| context.to_answer.contains(*id);
     let can_stop = row.text("state") == "approved" && context.caller.roles.contains(&Role::Officer);
     let is_early = ["checking", "awaiting-approval", "approved"].contains(&row.text("state"));
-    let can_cancel = is_early && row.text("maker") == context.me();
+    let can_repeat = !row.get("client").is_null() && context.may("request-transfer");
     let entries = list(item, "entries")
         .iter()
         .map(|entry| EntryLine { kind: text(entry, "kind"), link: context.entry(position(entry)) });
@@ -267,36 +268,49 @@ fn withdrawal<'a>(
     let waiting = waiting(context, row)?;
     Ok(Withdrawal {
         id: row.text("transaction"),
+        short_id: copyable_id(row.text("transaction")),
         amount: full(paid, asset),
-        worth: context.worth(paid, asset),
-        phases: phases(item, row, now)?,
+        asset: asset_and_value(context, paid, asset),
         includes_fee: row.get("includes_fee") == true,
-        destination: address(row.text("destination")),
-        short_destination: short_address(row.text("destination")),
+        destination: copyable_address(row.text("destination")),
+        destination_name: destination_name(row),
         to_contract: row.get("to_contract") == true,
         known_as: row.text("destination_label"),
         reference: row.text("reference"),
         ordered: row.text("ordered"),
-        client: row.get("client").as_str(),
-        client_name: name(row.text("client_label"), row.text("client")),
-        wallet: row.text("wallet"),
-        wallet_name: name(row.text("wallet_label"), row.text("wallet")),
+        owners: owners(context, row),
         fee: fee.map(|fee| full(fee, fee_asset)),
         fee_cap: full(row.read("fee_cap")?, fee_asset),
-        state: words(row.text("state")).to_lowercase(),
+        progress: progress(row.text("state")),
+        freeze: stopping_freeze(context, row),
+        repeat: can_repeat.then(|| repeat_link(row)),
         steps: timeline.steps(&waiting),
         waiting,
         to_answer: proposal.filter(waits_for_me),
         entries: entries.collect(),
         stop: can_stop.then(|| markup(&Stop { transfer: row.text("transaction") })),
-        cancel: can_cancel.then(|| {
-            markup(&Button {
-                path: format!("/api/v1/transactions/{}/cancel", row.text("transaction")),
-                does: "Cancel this withdrawal",
-                done: "Cancelled. It won’t be paid.",
-            })
-        }),
+        can_cancel: is_early && row.text("maker") == context.me(),
     })
+}
+
+fn progress(state: &str) -> String {
+    match state {
+        "checking" => "is being checked".to_owned(),
+        "awaiting-approval" => "is awaiting approval".to_owned(),
+        "signing" => "is being signed".to_owned(),
+        "broadcast" => "is sent".to_owned(),
+        "confirmed" => "is paid".to_owned(),
+        "approved" | "signed" => format!("is {state}"),
+        "failed" | "expired" => format!("has {state}"),
+        _ => format!("was {state}"),
+    }
+}
+
+/// Leaves the amount out, so that nobody pays the same twice with two clicks.
+fn repeat_link(row: &Row) -> String {
+    let parameters = ["account", "wallet", "destination"]
+        .map(|column| format!("{column}={}", encoded(row.text(column))));
+    format!("/withdrawals/new?{}", parameters.join("&"))
 }
 
 fn position(row: &Value) -> u64 {
@@ -316,14 +330,13 @@ struct Timeline<'a> {
 }
 
 impl Step {
-    fn new(shape: &'static str, title: impl Into<String>, text: impl Into<String>) -> Self {
-        let title = title.into();
-        let text = text.into();
-        let class = if shape == "look" { "warn" } else { "" };
-        let transaction = String::new();
-        let rules = None;
-        let refused = None;
-        Self { shape, class, title, at: None, text, transaction, rules, refused }
+    pub(super) fn new(tone: Tone, title: impl Into<String>, text: impl Into<String>) -> Self {
+        Self { tone, title: title.into(), at: None, text: text.into(), detail: None }
+    }
+
+    /// Adds when the step happened, and the link to its log entry.
+    pub(super) fn logged(self, time: Markup, entry: Markup) -> Self {
+        Self { at: Some(markup(&TimeAndEntry { time, entry })), ..self }
     }
 }
 
@@ -332,9 +345,10 @@ impl Timeline<'_> {
         let entries = list(self.item, "entries").iter();
         let mut steps: Vec<_> = entries.filter_map(|entry| self.step(entry)).collect();
         if is_in_progress(self.row) {
-            let text = if waiting.is_empty() { "" } else { "Waiting for " };
-            let now = Step::new("half", words(self.row.text("state")), format!("{text}{waiting}"));
-            steps.push(Step { class: "act", ..now });
+            if !waiting.is_empty() {
+                steps.push(Step::new(Tone::Going, format!("Waiting for {waiting}"), ""));
+            }
+            steps.push(Step::new(Tone::Waits, "Paid, once the blockchain confirms it", ""));
         }
         steps
     }
@@ -345,20 +359,35 @@ impl Timeline<'_> {
         let kind = text(logged, "kind");
         let mut step = self.step_of_kind(kind, at)?;
         let time = exact_time(text(logged, "time").parse().unwrap_or_default(), self.now);
-        step.at = Some(markup(&TimeAndEntry { time, entry: entry(at, self.cosigned) }));
         if kind == "transfer.requested" {
-            step.rules = rules(self.row.get("decision"));
+            step.detail = rules(self.row.get("decision"));
         }
-        if ["transfer.attempt-broadcast", "transfer.confirmed"].contains(&kind) {
-            self.row.text("transaction_id").clone_into(&mut step.transaction);
+        if ["transfer.attempt-broadcast", "transfer.confirmed", "transfer.abandoned"]
+            .contains(&kind)
+        {
+            step.detail = self.transaction(at);
         }
-        Some(step)
+        Some(step.logged(time, entry(at, self.cosigned)))
+    }
+
+    /// The row has only the newest transaction, so earlier steps, which may be about another one, show none.
+    fn transaction(&self, at: u64) -> Option<Markup> {
+        let newer_kinds = ["transfer.attempt-signed", "transfer.confirmed", "transfer.abandoned"];
+        let is_newer =
+            |logged: &Value| position(logged) > at && newer_kinds.contains(&text(logged, "kind"));
+        if list(self.item, "entries").iter().any(is_newer) {
+            return None;
+        }
+        Some(transaction_line(
+            self.row.read("network").ok()?,
+            self.row.get("transaction_id").as_str()?,
+        ))
     }
 
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
         let row = self.row;
-        let done = |title: &str| Step::new("done", title, "");
-        let ended = |title: &str| Step::new("stop", title, row.text("reason"));
+        let done = |title: &str| Step::new(Tone::Paid, title, "");
+        let ended = |title: &str| Step::new(Tone::Stopped, title, row.text("reason"));
         Some(match kind {
             "transfer.requested" => {
                 done(&format!("Requested by {}", (self.name)(row.text("maker"))))
@@ -366,12 +395,12 @@ impl Timeline<'_> {
             "transfer.move-requested" => done("Started by the server, within an approved limit"),
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
-            "proposal.approved" => Step::new("done", self.answer(at, "Approved"), ""),
-            "proposal.declined" => Step::new("stop", self.answer(at, "Declined"), ""),
+            "proposal.approved" => Step::new(Tone::Paid, self.answer(at, "Approved"), ""),
+            "proposal.declined" => Step::new(Tone::Stopped, self.answer(at, "Declined"), ""),
             "transfer.approved" => {
                 let lock = row.get("delay_s").as_u64().unwrap_or_default();
                 let lock = if lock == 0 { "no".to_owned() } else { duration(lock) };
-                Step::new("done", "Approved", format!("Time lock: {lock}"))
+                Step::new(Tone::Paid, "Approved", format!("Time lock: {lock}"))
             }
             "transfer.attempt-authorised" => done("Signers asked to sign the payment"),
             "transfer.return-authorised" => done("Signers asked to sign a replacement"),
@@ -379,19 +408,19 @@ impl Timeline<'_> {
             "transfer.partially-signed" => done("Signed by a cosigner"),
             "transfer.attempt-signed" => done("Signed"),
             "transfer.attempt-found" => done("Found on the blockchain"),
-            "transfer.attempt-broadcast" => done("Broadcast"),
+            "transfer.attempt-broadcast" => done("Sent"),
             "transfer.fee-cap-raised" => done("Higher fee approved"),
             "transfer.abandonment-approved" => done("Cancellation approved"),
             "transfer.confirmed" => {
-                Step::new("done", "Confirmed", format!("In block {}", row.get("block_height")))
+                Step::new(Tone::Paid, "Confirmed", format!("In block {}", row.get("block_height")))
             }
             "transfer.settled" => done("Final"),
             "transfer.reorganised" => {
-                Step::new("look", "No longer confirmed", "A reorganisation removed its block.")
+                Step::new(Tone::Held, "No longer confirmed", "A reorganisation removed its block.")
             }
             "transfer.abandoned" => ended("Cancelled on the blockchain"),
             "transfer.lapsed" => ended("Expired before the blockchain took it"),
-            "transfer.failed" => Step::new("look", "Failed", row.text("reason")),
+            "transfer.failed" => Step::new(Tone::Held, "Failed", row.text("reason")),
             "transfer.stopped" => ended("Stopped by an officer"),
             "transfer.rejected" => ended("Rejected"),
             "transfer.cancelled" => ended("Cancelled by its maker"),
@@ -414,7 +443,7 @@ impl Timeline<'_> {
         let title = format!("Refused by signer …{}", short_id(field("signer")));
         let reason = format!("{} ({})", field("reason"), field("rule"));
         let refused = refusal.and_then(|refusal| self.compare_refused(refusal));
-        Step { class: "no", refused, ..Step::new("stop", title, reason) }
+        Step { detail: refused, ..Step::new(Tone::Stopped, title, reason) }
     }
 
     /// What the refused transaction does, beside what was approved. Only for the first refusal of an attempt, and
@@ -453,7 +482,7 @@ impl Timeline<'_> {
         if approved.is_some() {
             lines.extend(compare_payments(tokens, approved.as_ref(), None));
         }
-        let shown = |fee| Some(amount(tokens, fee, asset.network().native_asset()));
+        let shown = |fee| Some(full_amount(tokens, fee, asset.network().native_asset()));
         lines.push(ComparisonLine {
             what: "Highest fee",
             class: "",
@@ -514,7 +543,7 @@ mod tests {
                 ("Failed", "<script>"),
             ]
         );
-        let rules = steps[0].rules.as_ref().unwrap();
+        let rules = steps[0].detail.as_ref().unwrap();
         assert!(rules.0.contains("&lt;b&gt;") && !rules.0.contains("<b>"), "{}", rules.0);
     }
 
@@ -541,15 +570,15 @@ mod tests {
             let now = Timestamp::EPOCH;
             let tokens = &tokens;
             let timeline = Timeline { item, row: &row, name: &name, now, cosigned: 0, tokens };
-            timeline.refusal(at).refused.map(|shown| shown.0)
+            timeline.refusal(at).detail.map(|shown| shown.0)
         };
         let other = item(&[pays("ltc1qevil")], "4000");
         let shown = refused(&other, 5).unwrap();
-        assert_eq!(shown.matches("</svg>differs").count(), 1, "only the address: {shown}");
+        assert_eq!(shown.matches(">differs<").count(), 1, "only the address: {shown}");
         assert!(shown.contains("<span>ltc1</span><span class=\"differs\">qevi</span>"), "{shown}");
         assert!(refused(&other, 6).is_none(), "the first refusal of the attempt shows it");
         let differences = |payments: &[Value], cost| {
-            refused(&item(payments, cost), 5).unwrap().matches("</svg>differs").count()
+            refused(&item(payments, cost), 5).unwrap().matches(">differs<").count()
         };
         assert_eq!(differences(&[pays("ltc1qgood")], "4000"), 0);
         assert_eq!(
@@ -564,40 +593,5 @@ mod tests {
             "only the amount and address of the other payment"
         );
         assert!(refused(&json!({ "refusals": [{ "position": 5, "attempt": 1 }] }), 5).is_none());
-    }
-
-    #[test]
-    fn a_withdrawal_says_how_long_each_phase_took() {
-        let shown = |state: &str, now: &str| {
-            let proposal = json!({ "opened_at": "2026-11-26T02:20:00.000000Z" });
-            let row = json!({
-                "state": state, "requested_at": "2026-11-26T02:20:00.000000Z", "delay_s": 600,
-                "approved_at": "2026-11-26T02:31:00.000000Z",
-                "changed_at": "2026-11-26T03:41:04.000000Z",
-            });
-            let attempts = json!([{ "signed_at": "2026-11-26T02:41:04.000000Z" }]);
-            let item = json!({ "proposal": proposal, "attempts": attempts });
-            let row = Row(row.as_object().unwrap().clone());
-            phases(&item, &row, now.parse().unwrap()).unwrap().unwrap().0
-        };
-        let open = shown("broadcast", "2026-11-26T03:12:04.000000Z");
-        for phase in [
-            "Approvals <b>11 min</b>",
-            "Time lock <b>10 min</b>",
-            "Signing <b>4 s</b>",
-            "Confirmations <b>31 min so far</b>",
-        ] {
-            assert!(open.contains(phase), "{phase}: {open}");
-        }
-        let over = shown("confirmed", "2026-11-27T03:12:04.000000Z");
-        assert!(over.contains("Confirmations <b>1 h 0 min</b>"), "{over}");
-        let refused = json!({
-            "state": "refused", "requested_at": "2026-11-26T02:20:00.000000Z", "delay_s": 600,
-            "approved_at": null, "changed_at": "2026-11-26T04:20:00.000000Z",
-        });
-        let refused = Row(refused.as_object().unwrap().clone());
-        let shown = phases(&json!({ "proposal": null }), &refused, Timestamp::EPOCH).unwrap();
-        let shown = shown.unwrap().0;
-        assert!(shown.contains("Compliance <b>2 h 0 min</b>"), "nobody was asked yet: {shown}");
     }
 }

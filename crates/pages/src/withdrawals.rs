@@ -1,81 +1,93 @@
-//! `/withdrawals`: what is in progress, by state, and then the others. With a filter, only what fits it.
+//! `/withdrawals`: how many are in progress, and a line for each that says what it waits for.
 
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, Timestamp};
+use strongroom_domain::{Amount, Timestamp, freeze::FreezeScope};
 use strongroom_projections::{Filter, Row, TRANSFERS};
 
 use crate::{
     approvals::{agreed, missing_approvers},
     escape::Markup,
     format::{
-        amount, confirmations, duration, name, seconds_between, short_address, short_id, state,
-        time, words,
+        Tone, ago, confirmations, duration, list_amount, name, plain, seconds_between,
+        short_address, state, state_as, value,
     },
     frame::{Page, PageContext},
+    freezes::frozen_scopes,
+    list::ListFilter,
 };
 
-/// The states of a transfer in progress, in their order, and what a person should know of them.
-pub(super) const IN_PROGRESS: [(&str, &str); 6] = [
-    ("checking", ""),
-    ("awaiting-approval", ""),
-    ("approved", "an officer can still stop these"),
-    ("signing", ""),
-    ("signed", "can’t be stopped"),
-    ("broadcast", "can’t be stopped"),
-];
+/// The states of a transfer in progress, in their order.
+const IN_PROGRESS: [&str; 6] =
+    ["checking", "awaiting-approval", "approved", "signing", "signed", "broadcast"];
 
-/// How many transfers in each state are read.
+/// The most transfers that are counted in each state. If there are more, the page says `at least`.
 const READ_PER_STATE: u32 = 50;
 
-/// How many transfers in each state the list shows before the finished ones. More could make the page over 100 KB.
-const SHOWN_PER_STATE: usize = 5;
+/// The report's states, and the page's words for them.
+const STATES: &[(&str, &str)] = &[
+    ("", "All states"),
+    ("checking", "Checking"),
+    ("awaiting-approval", "To approve"),
+    ("approved", "Approved or in time lock"),
+    ("signing", "Signing"),
+    ("signed", "Signed"),
+    ("broadcast", "Sent"),
+    ("confirmed", "Paid"),
+    ("refused", "Refused"),
+    ("rejected", "Rejected"),
+    ("stopped", "Stopped"),
+    ("cancelled", "Cancelled"),
+    ("expired", "Expired"),
+    ("failed", "Failed"),
+    ("abandoned", "Abandoned"),
+];
+
+const FILTERS: &[ListFilter] = &[
+    ListFilter::Search("Client, reference, address or ID"),
+    ListFilter::Choice("state", STATES),
+    ListFilter::Asset,
+    ListFilter::Period,
+    ListFilter::ORDER,
+];
 
 #[derive(Template)]
 #[template(path = "withdrawals.html")]
 struct Withdrawals {
     open: usize,
+    /// The number of those that wait for this person's answer.
+    to_answer: usize,
     is_more: bool,
-    filter: Markup,
+    stages: Vec<StageLink>,
     can_request: bool,
-    groups: Vec<Group>,
+    currency: String,
+    filter: Markup,
+    is_narrowed: bool,
+    lines: Vec<WithdrawalLine>,
     next: Option<String>,
 }
 
-struct Group {
-    name: String,
-    note: &'static str,
-    lines: Vec<Line>,
-    /// The state, if there are more than `lines`.
-    more: Option<&'static str>,
+/// A link to the withdrawals in one state, because old ones aren't on the list's first page.
+struct StageLink {
+    state: &'static str,
+    words: String,
 }
 
-struct Line {
+struct WithdrawalLine {
     id: String,
-    short_id: String,
-    amount: Markup,
-    worth: Markup,
+    client: Markup,
     destination: Markup,
-    /// What the policy called the destination.
-    known_as: String,
-    /// Moves between our wallets have none.
-    client: Option<Client>,
-    wallet: Markup,
+    amount: Markup,
+    value: String,
     state: Markup,
-    waiting: String,
+    note: String,
     requested: Markup,
-}
-
-struct Client {
-    id: String,
-    name: Markup,
 }
 
 /// Transfers in one of the states of [`IN_PROGRESS`].
 pub(super) struct InState {
     pub(super) name: &'static str,
-    note: &'static str,
-    rows: Vec<Row>,
+    pub(super) rows: Vec<Row>,
     /// Whether there are more than `rows`.
     pub(super) is_more: bool,
 }
@@ -88,72 +100,125 @@ impl InState {
 }
 
 pub(super) fn is_in_progress(row: &Row) -> bool {
-    IN_PROGRESS.iter().any(|(name, _)| *name == row.text("state"))
+    IN_PROGRESS.contains(&row.text("state"))
 }
 
 pub(super) async fn in_progress(context: &PageContext) -> Result<Vec<InState>, Failure> {
     let mut states = Vec::new();
-    for (name, note) in IN_PROGRESS {
+    for name in IN_PROGRESS {
         let rows =
             context.newest(&TRANSFERS, Filter::equals("state", name), READ_PER_STATE).await?;
         let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= READ_PER_STATE);
-        states.push(InState { name, note, rows, is_more });
+        states.push(InState { name, rows, is_more });
     }
     Ok(states)
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let listing = context.list(&TRANSFERS).await?;
+    let listing = context.list(&TRANSFERS, FILTERS).await?;
     let states = in_progress(&context).await?;
-    let mut groups = Vec::new();
-    for InState { name, note, rows, .. } in &states {
-        let lines = lines(&context, rows.get(..SHOWN_PER_STATE).unwrap_or(rows))?;
-        let more = (rows.len() > lines.len()).then_some(*name);
-        groups.push(Group { name: words(name), note, lines, more });
-    }
-    let (name, rows) = if listing.is_narrowed {
-        groups.clear();
-        ("Found", listing.rows)
-    } else {
-        ("Finished", listing.rows.into_iter().filter(|row| !is_in_progress(row)).collect())
-    };
-    let lines = lines(&context, &rows)?;
-    groups.push(Group { name: name.to_owned(), note: "", lines, more: None });
-    groups.retain(|group| !group.lines.is_empty());
+    let open_rows = states.iter().flat_map(|stage| &stage.rows);
+    let currency = context.currency();
+    let lines = listing.rows.iter().map(|row| line(&context, row, &currency));
+    let lines = lines.collect::<Result<_, _>>()?;
     let page = Withdrawals {
         open: states.iter().map(InState::withdrawals).sum(),
-        is_more: states.iter().any(|state| state.is_more),
-        filter: listing.filter,
+        to_answer: open_rows.filter(|row| context.waits_for_me(row)).count(),
+        is_more: states.iter().any(|stage| stage.is_more),
+        stages: states.iter().filter_map(stage_link).collect(),
         can_request: context.may("request-transfer"),
-        groups,
+        currency,
+        filter: listing.filter,
+        is_narrowed: listing.is_narrowed,
+        lines,
         next: listing.next,
     };
     Ok(context.page("Withdrawals", &page))
 }
 
-fn lines(context: &PageContext, rows: &[Row]) -> Result<Vec<Line>, Failure> {
-    rows.iter().map(|row| line(context, row)).collect()
+fn stage_link(stage: &InState) -> Option<StageLink> {
+    let (_, word) = STATES.iter().find(|(listed, _)| *listed == stage.name)?;
+    let count = stage.withdrawals();
+    let more = if stage.is_more { "+" } else { "" };
+    let words = format!("{count}{more} {}", word.to_lowercase());
+    (count > 0).then_some(StageLink { state: stage.name, words })
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let paid: Amount = row.read("amount")?;
-    Ok(Line {
+fn line(context: &PageContext, row: &Row, currency: &str) -> Result<WithdrawalLine, Failure> {
+    // The list is sorted by the value at the time of the request, so it shows that one.
+    let cents: Option<Amount> = row.read("value")?;
+    let is_comparable = row.text("currency").eq_ignore_ascii_case(currency);
+    let freeze = stopping_freeze(context, row);
+    Ok(WithdrawalLine {
         id: row.text("transaction").to_owned(),
-        short_id: short_id(row.text("transaction")),
-        amount: amount(&context.tokens, paid, asset),
-        worth: context.worth(paid, asset),
-        destination: short_address(row.text("destination")),
-        known_as: row.text("destination_label").to_owned(),
-        client: row
-            .get("client")
-            .as_str()
-            .map(|id| Client { id: id.to_owned(), name: name(row.text("client_label"), id) }),
-        wallet: name(row.text("wallet_label"), row.text("wallet")),
-        state: state(row.text("state")),
-        waiting: waiting(context, row)?,
-        requested: time(row.read("requested_at")?, context.now),
+        client: match row.get("client").as_str() {
+            Some(client) => name(row.text("client_label"), client),
+            None => plain("Between our wallets"),
+        },
+        destination: destination_name(row),
+        amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
+        value: cents.filter(|_| is_comparable).map_or_else(|| "no price".to_owned(), value),
+        state: transfer_state(context, row),
+        note: match (freeze, row.text("state")) {
+            (Some(freeze), _) => freeze.to_owned(),
+            (None, "awaiting-approval") => format!("by {}", waiting(context, row)?),
+            (None, _) if is_in_progress(row) => {
+                waiting(context, row)?.trim_start_matches("the blockchain: ").to_owned()
+            }
+            // The rule's name would fill the cell. The withdrawal's page has it.
+            (None, "refused") => {
+                let reason = row.text("reason");
+                reason.split_once("): ").map_or(reason, |(_, words)| words).to_owned()
+            }
+            (None, _) => row.text("reason").to_owned(),
+        },
+        requested: ago(row.read("requested_at")?, context.now),
     })
+}
+
+/// A transfer's state, in the words that all lists use.
+pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
+    match (stopping_freeze(context, row), row.text("state")) {
+        (Some(_), _) => state_as(Tone::Stopped, "Frozen"),
+        (None, "awaiting-approval") => state_as(Tone::Waits, "To approve"),
+        (None, "broadcast") => state_as(Tone::Going, "Sent"),
+        (None, "confirmed") => state_as(Tone::Paid, "Paid"),
+        (None, other) => state(other),
+    }
+}
+
+/// The policy's name for a transfer's destination, or its short address.
+pub(super) fn destination_name(row: &Row) -> Markup {
+    match row.text("destination_label") {
+        "" => short_address(row.text("destination")),
+        label => plain(label),
+    }
+}
+
+/// Finds the freezes that cover a payment's row, and says each in words. Empty if the person may not read freezes.
+pub(super) fn covering_freezes(context: &PageContext, row: &Row) -> Vec<&'static str> {
+    let sentence = |scope: &FreezeScope| match scope {
+        FreezeScope::Everything => Some("All withdrawals are frozen."),
+        FreezeScope::Client(id) => (id.to_string() == row.text("client")).then_some(CLIENT_FROZEN),
+        FreezeScope::Wallet(id) => (id.to_string() == row.text("wallet")).then_some(WALLET_FROZEN),
+        FreezeScope::Destination { network, address } => {
+            let is_paid = network.name() == row.text("network")
+                && address.as_str() == row.text("destination");
+            is_paid.then_some("The destination is frozen.")
+        }
+    };
+    frozen_scopes(context).iter().filter_map(sentence).collect()
+}
+
+pub(super) const CLIENT_FROZEN: &str = "The client is frozen.";
+pub(super) const WALLET_FROZEN: &str = "The wallet is frozen.";
+
+/// The freeze that stops a transfer, in words. No freeze stops what is signed.
+pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
+    if !["checking", "awaiting-approval", "approved", "signing"].contains(&row.text("state")) {
+        return None;
+    }
+    covering_freezes(context, row).first().copied()
 }
 
 /// What or whom a transfer waits for.
@@ -191,27 +256,31 @@ mod tests {
 
     #[test]
     fn hostile_texts_stay_texts() {
-        let line = |text: &str| Line {
+        let line = |text: &str| WithdrawalLine {
             id: text.to_owned(),
-            short_id: short_id(text),
-            amount: amount(&Tokens::default(), Amount::new(7), Network::LITECOIN.native_asset()),
-            worth: short_address(text),
+            client: name(text, text),
             destination: short_address(text),
-            known_as: text.to_owned(),
-            client: Some(Client { id: text.to_owned(), name: name(text, text) }),
-            wallet: name(text, text),
+            amount: list_amount(
+                &Tokens::default(),
+                Amount::new(7),
+                Network::LITECOIN.native_asset(),
+            ),
+            value: text.to_owned(),
             state: state(text),
-            waiting: text.to_owned(),
-            requested: time(Timestamp::EPOCH, Timestamp::EPOCH),
+            note: text.to_owned(),
+            requested: ago(Timestamp::EPOCH, Timestamp::EPOCH),
         };
         let lines = ["<script>alert(1)</script>", "a\u{202e}b\u{200f}", &"long".repeat(50)];
-        let lines = lines.map(line).into();
         let page = markup(&Withdrawals {
             open: 1,
+            to_answer: 0,
             is_more: false,
-            filter: short_address(""),
+            stages: Vec::new(),
             can_request: false,
-            groups: vec![Group { name: "<i>".to_owned(), note: "", lines, more: None }],
+            currency: "<i>".to_owned(),
+            filter: plain(""),
+            is_narrowed: false,
+            lines: lines.map(line).into(),
             next: None,
         });
         assert!(page.0.contains("<b>1 withdrawal</b> is in progress."));

@@ -1,33 +1,41 @@
 //! What amounts are worth, at the signed prices that the policy uses.
 
-use askama::Template;
 use strongroom_domain::{Amount, Asset};
 
-use crate::{
-    escape::{Markup, markup},
-    format::value,
-    frame::PageContext,
-};
-
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = "{% if has_prices %}<small>{% if let Some(value) = value %}{{ value }} now{% else %}no current price{% endif %}</small>{% endif %}"
-)]
-struct Worth {
-    /// Whether the policy names a source of prices.
-    has_prices: bool,
-    value: Option<Markup>,
-}
+use crate::{format::value, frame::PageContext};
 
 impl PageContext {
-    /// Returns nothing if the policy names no source of prices. Without a current price it says so.
-    pub(super) fn worth(&self, amount: Amount, asset: Asset) -> Markup {
-        let (has_prices, priced) = self.application.bus().read(|state| {
-            let Ok(charter) = state.charter.in_force() else { return (false, None) };
-            let policy = &charter.policy;
-            (policy.prices.is_some(), policy.worth(asset, amount, &state.prices, self.now))
-        });
-        markup(&Worth { has_prices, value: priced.as_ref().map(value) })
+    /// The reference currency, such as `USD`. Empty if the policy names no source of prices: then pages show no values.
+    pub(super) fn currency(&self) -> String {
+        self.application.bus().read(|state| {
+            let charter = state.charter.in_force().ok();
+            let source = charter.and_then(|charter| charter.policy.prices.as_ref());
+            source.map(|source| source.reference.to_string().to_uppercase()).unwrap_or_default()
+        })
+    }
+
+    /// The value in hundredths of the currency. `None` without a current price.
+    pub(super) fn valuation(&self, amount: Amount, asset: Asset) -> Option<Amount> {
+        self.application.bus().read(|state| {
+            let policy = &state.charter.in_force().ok()?.policy;
+            Some(policy.worth(asset, amount, &state.prices, self.now)?.value)
+        })
+    }
+
+    /// The value of several amounts, in hundredths. `None` if one has no current price, because unknown is never 0.
+    pub(super) fn total(
+        &self,
+        amounts: impl IntoIterator<Item = (Asset, Amount)>,
+    ) -> Option<Amount> {
+        let mut total = Amount::ZERO;
+        for (asset, amount) in amounts {
+            total = total.checked_add(self.valuation(amount, asset)?)?;
+        }
+        Some(total)
+    }
+
+    /// The value for a column whose title is the currency: `28,864`, or `no price`.
+    pub(super) fn value(&self, amount: Amount, asset: Asset) -> String {
+        self.valuation(amount, asset).map_or_else(|| "no price".to_owned(), value)
     }
 }

@@ -80,6 +80,8 @@ pub struct Entry {
     pub is_partial: bool,
     /// The addresses as the list spells them. Its labels are ignored, because many are wrong.
     pub addresses: Vec<String>,
+    /// Why it is listed. Only the institution's own list says so.
+    pub reason: String,
 }
 
 /// Why a file can't be used.

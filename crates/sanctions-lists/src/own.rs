@@ -14,7 +14,8 @@ fn read(text: &str) -> Result<File, InvalidFile> {
             let line = row.line();
             return wrong(format!("line {line}: `{address}` is an address on no network here"));
         }
-        entries.push(Entry { addresses: vec![address], ..Entry::default() });
+        let reason = row.get("reason").to_owned();
+        entries.push(Entry { addresses: vec![address], reason, ..Entry::default() });
         Ok(())
     })?;
     Ok(File::new(None, entries))

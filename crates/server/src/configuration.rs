@@ -52,6 +52,9 @@ pub(super) fn check_parts(config: &Config, tls: &TlsIdentity) -> Result<(), Serv
     if let Some(prices) = &config.prices {
         prices::source(prices)?;
     }
+    if let Some(mail) = &config.mail {
+        mail.check()?;
+    }
     if let Some(controls) = &config.controls {
         let (_, errors) = read_controls(&controls.folder);
         if let Some(error) = errors.first() {

@@ -4,6 +4,7 @@ use std::{io, net::SocketAddr};
 
 use strongroom_api::{
     config::NodeConfigError,
+    mail::MailError,
     sign_in::SignInError,
     state::StateError,
     webhooks::{EndpointError, OutboxError},
@@ -52,6 +53,8 @@ pub enum ServeError {
     Webhook(#[from] EndpointError),
     #[error(transparent)]
     Outbox(#[from] OutboxError),
+    #[error(transparent)]
+    Mail(#[from] MailError),
     /// A bug, because the schema is generated from the OpenAPI document.
     #[error("the GraphQL schema is wrong: {0}")]
     GraphQl(#[from] async_graphql::dynamic::SchemaError),

@@ -7,8 +7,12 @@ use rustls::{
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
 use strongroom_api::{
-    config::{Config, NodeConfig, Pace},
+    alarms::AlarmBoard,
+    config::{Config, NodeConfig, Pace, SectionConfig},
     controls::Controls,
+    mail::{Mailer, PageOrigins},
+    sign_in::{SignInError, Site},
+    state::ServerState,
     webhooks::{Announcement, Webhooks},
 };
 use strongroom_commands::{
@@ -182,6 +186,35 @@ pub(super) fn reminder_sender(webhooks: &Webhooks) -> SendReminder {
         let sent = webhooks.announce(&announcement);
         sent.map_err(|error| StepError::Unavailable(error.to_string()))
     })
+}
+
+/// Starts the job that sends e-mail, if that is configured. Its links lead to `site`, or to a section's own address.
+pub(super) fn start_mail(
+    config: &Config,
+    site: &Site,
+    bus: &Bus,
+    alarms: &AlarmBoard,
+    state: &ServerState,
+    worker: &mut Worker,
+) -> Result<(), SignInError> {
+    let Some(mail) = &config.mail else { return Ok(()) };
+    let origin = |section: Option<&SectionConfig>| -> Result<String, SignInError> {
+        let Some(section) = section else { return Ok(site.origin().to_owned()) };
+        Ok(site.at_other_address(section.origin.as_deref(), section.listen)?.origin().to_owned())
+    };
+    let origins = PageOrigins {
+        custody: site.origin().to_owned(),
+        security: origin(config.pages.security.as_ref())?,
+        compliance: origin(config.pages.compliance.as_ref())?,
+    };
+    worker.start(Mailer {
+        config: mail.clone(),
+        origins,
+        bus: bus.clone(),
+        alarms: alarms.clone(),
+        state: state.clone(),
+    });
+    Ok(())
 }
 
 fn transfer_settings(pace: &Pace) -> transfer::Settings {

@@ -169,9 +169,7 @@ impl Server {
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
             ListeningAddresses::listen(&config, &starting(log.head().position, read)).await?;
-        let reached = |position| {
-            reached.send_replace(position);
-        };
+        let reached = |position| _ = reached.send_replace(position);
         let snapshots = Snapshots::new(directory.snapshot(), Arc::clone(&sealer));
         let log_clock = LogClock::new(clock::now);
         let bus = Bus::open_with_clock(log, log_clock, snapshots.read().await, &reached).await?;
@@ -212,6 +210,7 @@ impl Server {
         let alarms = AlarmBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
         worker.start(alarms.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));
+        jobs::start_mail(&config, sign_in.site(), &bus, &alarms, &state, &mut worker)?;
         let parts = ApplicationParts {
             bus,
             projections,
@@ -227,6 +226,7 @@ impl Server {
             state,
             drill_every_s: config.backups.drill_every_days.saturating_mul(86_400),
             last_backup: directory.last_backup(),
+            origin: sign_in.site().origin().to_owned(),
         };
         let application = Application::new(parts, &config.limits);
         // Last, because requests can need every part.

@@ -97,6 +97,12 @@ impl Client {
         Ok(status.is_success().then(|| String::from_utf8_lossy(&body).into_owned()))
     }
 
+    /// Reads a report. Nothing proves what it says.
+    pub async fn get(&self, path: &str) -> Result<Value, AskError> {
+        let (status, answer) = self.ask(Method::GET, path, None).await?;
+        self.read(status, &answer)
+    }
+
     /// Sends a command. If it is repeated with the same `idempotency_key`, it takes effect only once.
     pub async fn post(
         &self,

@@ -1,6 +1,6 @@
 //! Checks that people, machines, governance and policy fit together.
 
-use super::{CharterInForce, Person, Role, governance, invalid};
+use super::{CharterInForce, PeopleChange, Person, Role, governance, invalid};
 use crate::{
     Bytes, PersonId, Refusal, Rule,
     approval_key::ApprovalKey,
@@ -69,7 +69,19 @@ impl CharterInForce {
         if id == PersonId::SERVER && matches!(subject, Subject::Transfer(_)) {
             return Ok(());
         }
+        // Officers create their passkeys at the compliance server. The quorum for people still decides about them.
+        if self.compliance_server(id).is_some() && self.adds_passkey_of_officer(subject) {
+            return Ok(());
+        }
         self.may(id, subject.makers())
+    }
+
+    fn adds_passkey_of_officer(&self, subject: &Subject) -> bool {
+        matches!(
+            subject,
+            Subject::People(PeopleChange::AddKey { person, key: ApprovalKey::WebAuthn { .. } })
+                if self.require_role(*person, Role::Compliance).is_ok()
+        )
     }
 
     /// Checks that everyone's roles are compatible, that each key is valid and belongs to one

@@ -71,6 +71,15 @@ impl Protocol {
         }
     }
 
+    /// The usual protocol for a new wallet: the one whose keys are in shares and make such signatures.
+    pub const fn in_shares(kind: crate::SignatureKind) -> Self {
+        match kind {
+            crate::SignatureKind::Taproot => Self::FrostSecp256k1Tr,
+            crate::SignatureKind::Ecdsa => Self::Dkls23Secp256k1,
+            crate::SignatureKind::Ed25519 => Self::FrostEd25519,
+        }
+    }
+
     pub const fn custody(self) -> Custody {
         match self {
             Self::FrostSecp256k1Tr | Self::FrostEd25519 | Self::Dkls23Secp256k1 => Custody::Shares,

@@ -14,6 +14,7 @@ pub use facts::{
     clearance, evidence, list_read, observation, ownership, personal_data, price, standing,
 };
 pub use founding::{founding, resumption};
+pub use policy::policy_facts;
 pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, reserve_proof, spend_proof, visit,
 };

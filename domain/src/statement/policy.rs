@@ -56,6 +56,11 @@ pub(super) fn hash(policy: &Policy) -> Digest {
     Digest::of(&serde_json::to_vec(policy).unwrap_or_default())
 }
 
+/// Returns the sentences that approvers read about a policy, each under its name. They name no account's client.
+pub fn policy_facts(policy: &Policy) -> BTreeMap<String, String> {
+    facts(&Accounts::new(), policy)
+}
+
 /// Returns each fact of a policy under its name.
 fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
     let mut facts = BTreeMap::new();

@@ -27,6 +27,9 @@ pub const KEEP_S: u64 = 92 * 86_400;
 /// The largest window (31 days), and a day.
 const WINDOW_HOURS: u64 = 32 * 24;
 
+/// The most clients and destinations without an open transfer that [`Usage::groups`] lists, because its callers look at each.
+const MAX_LISTED_GROUPS: usize = 2_000;
+
 #[cfg(test)]
 #[expect(
     clippy::arithmetic_side_effects,
@@ -146,8 +149,8 @@ impl CountedFor {
 }
 
 impl Usage {
-    /// Every wallet and initiator with transfers, and the clients and destinations of transfers that aren't over. There
-    /// can be too many others to look at all of them.
+    /// Every group with recent transfers. If there are too many, see [`Self::lists_all_groups`], some clients and
+    /// destinations without an open transfer are left out.
     pub fn groups(&self) -> BTreeSet<CountedFor> {
         let is_many = |group: &&CountedFor| {
             matches!(group, CountedFor::Client(_) | CountedFor::Destination(..))
@@ -156,7 +159,13 @@ impl Usage {
         let first = self.sums.keys().take_while(|group| !is_many(group));
         let last = self.sums.keys().rev().take_while(|group| !is_many(group));
         let open = self.open.values().flat_map(|request| &request.groups);
-        first.chain(last).chain(open.map(|counted| &counted.group)).cloned().collect()
+        let recent = self.sums.keys().take(MAX_LISTED_GROUPS);
+        first.chain(last).chain(recent).chain(open.map(|counted| &counted.group)).cloned().collect()
+    }
+
+    /// Returns `false` if [`Self::groups`] may leave some out.
+    pub fn lists_all_groups(&self) -> bool {
+        self.sums.len() <= MAX_LISTED_GROUPS
     }
 
     /// Counts a transfer. Must be called in the order of the log.

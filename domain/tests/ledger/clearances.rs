@@ -14,6 +14,7 @@ use crate::{
 };
 use strongroom_domain::{
     ClientId, Command, DepositId, Digest, Event, PersonId, Rule, Timestamp,
+    approval_key::ApprovalKey,
     charter::{Machine, PeopleChange, Role, Signed},
     clearance::{About, Answered, Author, Check, Party, Verdict},
     deposit::Deposit,
@@ -298,6 +299,26 @@ pub(crate) fn ask_by_compliance(book: &Book, n: u128, subject: Subject) -> Comma
         unreachable!()
     };
     Command::Propose { proposal, subject, maker: COM, expires_at }
+}
+
+#[test]
+fn the_compliance_server_proposes_only_passkeys_of_officers() {
+    let book = book_with_compliance_server();
+    let charter = book.state.charter.in_force().unwrap();
+    let key = public(&key_of(Uuid::from_u128(0xc1)));
+    let passkey = ApprovalKey::WebAuthn {
+        key: key.clone(),
+        credential: key.clone(),
+        rp_id: "officers.example".to_owned(),
+        origin: "https://officers.example".to_owned(),
+    };
+    let add = |person, key: &ApprovalKey| PeopleChange::AddKey { person, key: key.clone() };
+    let may_ask = |maker, change| charter.may_ask(maker, &Subject::People(change)).is_ok();
+    assert!(may_ask(SERVER, add(COM, &passkey)));
+    assert!(!may_ask(SERVER, add(OLA, &passkey)), "Ola is no compliance officer");
+    assert!(!may_ask(SERVER, add(COM, &ApprovalKey::Ed25519 { key })));
+    assert!(!may_ask(SERVER, PeopleChange::Remove { person: COM }));
+    assert!(!may_ask(COM, add(COM, &passkey)), "the role alone isn't enough");
 }
 
 #[test]

@@ -1,6 +1,6 @@
 //! Clients' accounts with their balances, and the holds that reserve a part of them for transfers.
 
-use crate::{Column, FoldError, LoggedEvent, Owner, Report, Row, Rows};
+use crate::{CLIENTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Row, Rows};
 use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
@@ -22,10 +22,15 @@ pub static ACCOUNTS: Report = Report {
     key: &["account"],
     owner: Some(Owner::Client),
     columns: &[
-        Column::id("account", "The account's id."),
-        Column::text("label", "Own funds", "What people call the account.").optional().sortable(),
-        Column::time("opened_at", "When the account was opened."),
-        Column::id("client", "The client whose account it is.").filterable(),
+        Column::id("account", "The account's id.").found_by(Lookup::ShortId),
+        Column::text("label", "Own funds", "What people call the account.")
+            .found_by(Lookup::Part)
+            .optional()
+            .sortable(),
+        Column::time("opened_at", "When the account was opened.").found_by(Lookup::Days),
+        Column::id("client", "The client whose account it is.")
+            .found_by(Lookup::Through(&CLIENTS))
+            .filterable(),
         Column::text("client_label", "Example Ltd", "What people call the client.")
             .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
             .optional(),
@@ -35,7 +40,7 @@ pub static ACCOUNTS: Report = Report {
             "What is held: a network and a currency on it.",
         )
         .filterable(),
-        Column::amount("total", "What the institution owes the client.").sortable(),
+        Column::amount("total", "What the institution owes the client."),
         Column::amount("pending", "The part of `total` that is set aside for open transfers."),
         Column::amount("available", "The part of `total` that new transfers can use."),
         Column::amount(

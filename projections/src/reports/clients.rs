@@ -1,6 +1,6 @@
 //! Clients of the institution.
 
-use crate::{Column, FoldError, LoggedEvent, Owner, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event,
@@ -16,9 +16,9 @@ pub static CLIENTS: Report = Report {
     key: &["client"],
     owner: Some(Owner::Client),
     columns: &[
-        Column::id("client", "The client's id.").filterable(),
-        Column::text("label", "Example Ltd", "What people call the client.").optional().sortable(),
-        Column::time("created_at", "When the client got its first account or label."),
+        Column::id("client", "The client's id.").found_by(Lookup::ShortId).filterable(),
+        Column::text("label", "Example Ltd", "What people call the client.").found_by(Lookup::Part).optional().sortable(),
+        Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
         Column::one_of(
             "standing",
             &["active", "closed"],
@@ -35,6 +35,15 @@ pub static CLIENTS: Report = Report {
         Column::time("left_at", "When the relationship ended.").optional(),
         Column::integer("account_count", "How many accounts the client has.")
             .computed("SELECT count(*) FROM accounts WHERE accounts.client = clients.client"),
+        Column::json(
+            "totals",
+            r#"[["litecoin-regtest/ltc","50000000"]]"#,
+            "The `asset` and the `total` of each account that isn't empty.",
+        )
+        .computed(
+            "SELECT json_group_array(json_array(asset, total)) FROM accounts
+             WHERE accounts.client = clients.client AND total <> '0'",
+        ),
     ],
     fold,
 };

@@ -1,6 +1,7 @@
 //! Deposits, from the block in which they appear until they are the client's.
 
-use crate::{Column, Owner, Report};
+use super::prices::{CURRENCY, VALUE, valuation, value_columns};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
@@ -14,10 +15,13 @@ pub static DEPOSITS: Report = Report {
     key: &["deposit"],
     owner: Some(Owner::Account),
     columns: &[
-        Column::id("deposit", "The deposit's id."),
-        Column::time("seen_at", "When the server first saw the deposit."),
-        Column::id("wallet", "The wallet at which the deposit arrived.").filterable(),
-        Column::id("account", "The account to which the deposit belongs.").filterable(),
+        Column::id("deposit", "The deposit's id.").found_by(Lookup::ShortId),
+        Column::time("seen_at", "When the server first saw the deposit.").found_by(Lookup::Days),
+        Column::id("wallet", "The wallet at which the deposit arrived.").found_by(Lookup::Through(&WALLETS)).filterable(),
+        Column::id("account", "The account to which the deposit belongs.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
+        Column::id("client", "The client whose account it is.")
+            .computed("SELECT client FROM accounts WHERE accounts.account = deposits.account")
+            .optional(),
         Column::text("client_label", "Example Ltd", "What people call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
@@ -31,10 +35,18 @@ pub static DEPOSITS: Report = Report {
             "address",
             "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
             "The address at which the deposit arrived.",
-        )
+        ).found_by(Lookup::Whole)
         .filterable(),
-        Column::text("asset", "litecoin-regtest/ltc", "What was paid."),
-        Column::amount("amount", "How much was paid.").sortable(),
+        Column::text("asset", "litecoin-regtest/ltc", "What was paid.").filterable(),
+        Column::amount("amount", "How much was paid."),
+        VALUE,
+        CURRENCY,
+        Column::json(
+            "senders",
+            r#"["rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs"]"#,
+            "The addresses that paid. Empty if the server's node can't tell, or if there are too many.",
+        )
+        .optional(),
         Column::one_of(
             "origin",
             &["payment", "coinbase", "peg-out", "difference"],
@@ -73,53 +85,61 @@ pub static DEPOSITS: Report = Report {
         .sortable(),
         Column::time("changed_at", "When the state last changed.").sortable(),
     ],
-    fold: |rows, happened| {
-        let (Stream::Deposit(id), Event::Deposit(event)) = (happened.stream, happened.event) else {
-            return Ok(());
-        };
-        match event {
-            E::DepositSeen(seen) => rows.insert(json!({
-                "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
-                "account": seen.account, "address": seen.address, "asset": seen.asset,
-                "amount": seen.amount, "origin": seen.origin, "place": seen.place,
-                "block_height": seen.block.height, "block_hash": seen.block.hash,
-                "state": "confirming", "changed_at": happened.time,
-            })),
-            E::Matured(matured) => rows.update(
-                &[&id],
-                json!({
-                    "confirmations": matured.confirmations, "state": "checking",
-                    "changed_at": happened.time,
-                }),
-            ),
-            E::Credited(credited) => rows.update(
-                &[&id],
-                json!({
-                    "confirmations": credited.confirmations, "state": "credited",
-                    "changed_at": happened.time,
-                }),
-            ),
-            E::Withheld(withheld) => rows.update(
-                &[&id],
-                json!({
-                    "account": withheld.account, "state": withheld.ending.name(),
-                    "changed_at": happened.time,
-                }),
-            ),
-            E::Reorganised(_) => rows.update(
-                &[&id],
-                json!({
-                    "confirmations": Value::Null, "state": "reorganised", "changed_at": happened.time,
-                }),
-            ),
-            E::SeenAgain(SeenAgain { seen }) => rows.update(
-                &[&id],
-                json!({
-                    "wallet": seen.wallet, "account": seen.account, "address": seen.address,
-                    "asset": seen.asset, "amount": seen.amount, "block_height": seen.block.height,
-                    "block_hash": seen.block.hash, "state": "confirming", "changed_at": happened.time,
-                }),
-            ),
-        }
-    },
+    fold,
 };
+
+fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
+    let (Stream::Deposit(id), Event::Deposit(event)) = (happened.stream, happened.event) else {
+        return Ok(());
+    };
+    match event {
+        E::DepositSeen(seen) => rows.insert(json!({
+            "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
+            "account": seen.account, "address": seen.address, "asset": seen.asset,
+            "amount": seen.amount, "origin": seen.origin, "place": seen.place,
+            "block_height": seen.block.height, "block_hash": seen.block.hash,
+            "state": "confirming", "changed_at": happened.time,
+        })),
+        E::Matured(matured) => rows.update(
+            &[&id],
+            json!({
+                "confirmations": matured.confirmations, "state": "checking",
+                "changed_at": happened.time,
+            }),
+        ),
+        E::Credited(credited) => rows.update(
+            &[&id],
+            json!({
+                "confirmations": credited.confirmations, "state": "credited",
+                "changed_at": happened.time,
+            }),
+        ),
+        E::Withheld(withheld) => rows.update(
+            &[&id],
+            json!({
+                "account": withheld.account, "state": withheld.ending.name(),
+                "changed_at": happened.time,
+            }),
+        ),
+        E::Reorganised(_) => rows.update(
+            &[&id],
+            json!({
+                "confirmations": Value::Null, "state": "reorganised", "changed_at": happened.time,
+            }),
+        ),
+        E::SeenAgain(SeenAgain { seen }) => rows.update(
+            &[&id],
+            json!({
+                "wallet": seen.wallet, "account": seen.account, "address": seen.address,
+                "asset": seen.asset, "amount": seen.amount, "block_height": seen.block.height,
+                "block_hash": seen.block.hash, "state": "confirming", "changed_at": happened.time,
+            }),
+        ),
+    }?;
+    if let E::DepositSeen(seen) | E::SeenAgain(SeenAgain { seen }) = event {
+        let priced = valuation(rows, seen.asset, seen.amount, happened.time)?;
+        rows.update(&[&id], value_columns(priced.as_ref()))?;
+        rows.update(&[&id], json!({ "senders": seen.senders }))?;
+    }
+    Ok(())
+}

@@ -1,6 +1,6 @@
 //! Freezes, which stop transfers.
 
-use crate::{Column, Report};
+use crate::{Column, Lookup, Report};
 use serde_json::json;
 use strongroom_domain::{Event, freeze::FreezeEvent};
 
@@ -12,7 +12,7 @@ pub static FREEZES: Report = Report {
     key: &["freeze"],
     owner: None,
     columns: &[
-        Column::id("freeze", "The freeze's id."),
+        Column::id("freeze", "The freeze's id.").found_by(Lookup::ShortId),
         Column::time("set_at", "When the freeze was set."),
         Column::one_of(
             "state",

@@ -1,6 +1,6 @@
 //! Keys, the steps by which signers generate them, and the backups of their shares.
 
-use crate::{Column, FoldError, LoggedEvent, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{Event, SignerId, Stream, key::KeyEvent as E};
 
@@ -12,7 +12,7 @@ pub static KEYS: Report = Report {
     key: &["key"],
     owner: None,
     columns: &[
-        Column::id("key", "The key's id."),
+        Column::id("key", "The key's id.").found_by(Lookup::ShortId),
         Column::time("requested_at", "When the key was requested."),
         Column::text("protocol", "frost-secp256k1-tr/1", "How signers generate and use the key."),
         Column::integer("threshold", "How many signers must sign together."),

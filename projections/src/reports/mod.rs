@@ -8,6 +8,7 @@ mod clients;
 mod counterparties;
 mod days;
 mod deposits;
+mod destinations;
 mod differences;
 mod entries;
 mod erasures;
@@ -33,6 +34,7 @@ pub use clients::CLIENTS;
 pub use counterparties::COUNTERPARTIES;
 pub use days::DAILY_BALANCES;
 pub use deposits::DEPOSITS;
+pub use destinations::DESTINATIONS;
 pub use differences::DIFFERENCES;
 pub use entries::ENTRIES;
 pub use erasures::ERASURES;
@@ -54,7 +56,7 @@ use crate::Report;
 
 /// Add 1 whenever a report is new, or its stored columns or its fold change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 18;
+pub const FORMAT: i32 = 19;
 
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static REPORTS: &[&Report] = &[
@@ -71,6 +73,8 @@ pub static REPORTS: &[&Report] = &[
     &DAILY_BALANCES,
     &ADDRESSES,
     &DEPOSITS,
+    // It reads from `TRANSFERS` what was paid before the event, so it comes before that.
+    &DESTINATIONS,
     &TRANSFERS,
     &ATTEMPTS,
     &REFUSALS,

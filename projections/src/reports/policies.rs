@@ -2,7 +2,7 @@
 
 use crate::{Column, Report};
 use serde_json::{Value, json};
-use strongroom_domain::{Event, charter::CharterEvent};
+use strongroom_domain::{Event, charter::CharterEvent, policy::Policy};
 
 pub static POLICIES: Report = Report {
     name: "policies",
@@ -20,22 +20,27 @@ pub static POLICIES: Report = Report {
             .optional(),
     ],
     fold: |rows, happened| {
-        let Event::Charter(event) = happened.event else { return Ok(()) };
-        let (policy, proposal, officer) = match event {
-            CharterEvent::Founded(founded) => (&founded.charter.policy, Value::Null, Value::Null),
-            CharterEvent::PolicyChanged(changed) => {
-                (&changed.policy, json!(changed.proposal), Value::Null)
-            }
-            CharterEvent::PolicyTightened(tightened) => {
-                (&tightened.policy, Value::Null, json!(tightened.person))
-            }
-            CharterEvent::PeopleChanged(_)
-            | CharterEvent::SignersChanged(_)
-            | CharterEvent::LogResumed(_) => return Ok(()),
-        };
+        let Some((policy, proposal, officer)) = new_policy(happened.event) else { return Ok(()) };
         rows.insert(json!({
             "version": policy.version, "in_force_since": happened.time, "policy": policy,
             "proposal": proposal, "officer": officer,
         }))
     },
 };
+
+/// Returns the policy that an event puts into force, with the cells `proposal` and `officer`.
+pub(super) fn new_policy(event: &Event) -> Option<(&Policy, Value, Value)> {
+    let Event::Charter(event) = event else { return None };
+    match event {
+        CharterEvent::Founded(founded) => Some((&founded.charter.policy, Value::Null, Value::Null)),
+        CharterEvent::PolicyChanged(changed) => {
+            Some((&changed.policy, json!(changed.proposal), Value::Null))
+        }
+        CharterEvent::PolicyTightened(tightened) => {
+            Some((&tightened.policy, Value::Null, json!(tightened.person)))
+        }
+        CharterEvent::PeopleChanged(_)
+        | CharterEvent::SignersChanged(_)
+        | CharterEvent::LogResumed(_) => None,
+    }
+}

@@ -1,10 +1,10 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
 use crate::{
-    ACCOUNTS, Column, FoldError, LoggedEvent, Owner, PAGE_LIMIT, Page, QueryError, Report, Row,
-    Rows, TRANSFERS, View, report::stored_number,
+    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, PAGE_LIMIT, Page, QueryError, Report,
+    Row, Rows, TRANSFERS, View, report::stored_number,
 };
-use rusqlite::{OptionalExtension as _, types::Value as Cell};
+use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
 use strongroom_domain::{
     AccountId, Amount, Date, Event, Stream, TransferId,
@@ -21,12 +21,18 @@ pub static POSTINGS: Report = Report {
     columns: &[
         Column::integer("number", "The event's place in the entry, starting at 1."),
         Column::id("account", "The account whose balance changed.").filterable(),
+        Column::text("client_label", "Example Ltd", "What people call the client.")
+            .computed(
+                "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
+                 WHERE accounts.account = postings.account",
+            )
+            .optional(),
         Column::text(
             "asset",
             "litecoin-regtest/ltc",
             "What the account holds: a network and a currency on it.",
         ),
-        Column::time("time", "When the balance changed.").sortable(),
+        Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
         Column::amount("received", "How much the account got."),
         Column::amount(
             "paid",
@@ -183,10 +189,7 @@ impl View<'_> {
         scope: StatementScope,
         page: Page,
     ) -> Result<StatementPage, QueryError> {
-        // A time begins with its day. So the day alone sorts before all its times, and its hour 24 after them.
-        let start = scope.from.map_or(Ok(0), |day| self.last_row_before(&day.to_string()))?;
-        let end =
-            scope.to.map_or(Ok(u64::MAX), |day| self.last_row_before(&format!("{day}T24")))?;
+        let (start, end) = self.rows_of_days(&POSTINGS, scope.from, scope.to)?;
         let balance_after = |last_row: u64| -> Result<Amount, QueryError> {
             let newest = self.postings_between(scope.account, 0, last_row, Page::newest(1))?;
             newest.first().map_or(Ok(Amount::ZERO), |(_, row)| row.read("balance"))
@@ -200,15 +203,6 @@ impl View<'_> {
             lines: rows.into_iter().map(|(_, row)| row).collect(),
             next,
         })
-    }
-
-    /// The number of the last posting of any account before a time, or 0.
-    fn last_row_before(&self, time: &str) -> Result<u64, QueryError> {
-        let sql = "SELECT row FROM postings INDEXED BY postings_sorted_by_time
-                   WHERE time < ? ORDER BY time DESC, row DESC LIMIT 1";
-        let mut query = self.db().prepare_cached(sql)?;
-        let number = query.query_row([time], |row| row.get::<_, i64>(0)).optional()?;
-        Ok(number.unwrap_or_default().unsigned_abs())
     }
 
     /// Reads a page of an account's postings after the row `start`, up to and with the row `end`. Each has its number.

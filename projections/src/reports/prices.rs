@@ -1,8 +1,24 @@
 //! Reference prices, with which policies compare amounts.
 
-use crate::{Column, Report};
-use serde_json::json;
-use strongroom_domain::{Event, price::PriceEvent};
+use crate::{Column, FoldError, Report, Rows};
+use serde_json::{Value, json};
+use strongroom_domain::{
+    Amount, Asset, Event, Timestamp,
+    policy::{Policy, Valuation},
+    price::{PriceEvent, Prices},
+};
+
+/// A row keeps the value that it began with, because an index can't follow prices.
+pub(super) const VALUE: Column = Column::amount(
+    "value",
+    "What `amount` was worth when the row was created, in hundredths of `currency`, rounded up. Empty if there was \
+     no current price. Such rows sort below all others.",
+)
+.optional()
+.sortable_within("asset");
+
+pub(super) const CURRENCY: Column =
+    Column::text("currency", "usd", "The currency of `value`.").optional();
 
 pub static PRICES: Report = Report {
     name: "prices",
@@ -30,3 +46,35 @@ pub static PRICES: Report = Report {
         }))
     },
 };
+
+/// Returns what an amount is worth by the policy in force. `None` if there is no current price.
+pub(super) fn valuation(
+    rows: &Rows<'_>,
+    asset: Asset,
+    amount: Amount,
+    now: Timestamp,
+) -> Result<Option<Valuation>, FoldError> {
+    let Some(price) = rows.of_report(&PRICES).newest("asset", &asset)? else { return Ok(None) };
+    let misfit =
+        |error: serde_json::Error| FoldError::Misfit(format!("the price of {asset}: {error}"));
+    let quote = json!({
+        "asset": asset, "reference": price.get("reference"), "minor_units": price.get("minor_units"),
+        "at": price.get("at"),
+    });
+    let prices: Prices =
+        serde_json::from_value(json!({ (asset.to_string()): quote })).map_err(misfit)?;
+    // Destinations and rules can be many, and have no effect on values.
+    let sql = "SELECT json_replace(policy, '$.destinations', json('[]'), '$.rules', json('[]'))
+               FROM policies ORDER BY row DESC LIMIT 1";
+    let policy: String = rows.db().prepare_cached(sql)?.query_row([], |row| row.get(0))?;
+    let policy: Policy = serde_json::from_str(&policy).map_err(misfit)?;
+    Ok(policy.worth(asset, amount, &prices, now))
+}
+
+/// The cells of [`VALUE`] and [`CURRENCY`].
+pub(super) fn value_columns(valuation: Option<&Valuation>) -> Value {
+    json!({
+        "value": valuation.map(|valuation| valuation.value),
+        "currency": valuation.map(|valuation| &valuation.reference),
+    })
+}

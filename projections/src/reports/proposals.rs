@@ -1,6 +1,9 @@
 //! Proposals, which are questions to a quorum, with the answers.
 
-use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Report, Rows};
+use super::prices::{CURRENCY, VALUE};
+use crate::{
+    ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Report, Rows, TRANSFERS, WALLETS,
+};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -16,13 +19,13 @@ pub static PROPOSALS: Report = Report {
     key: &["proposal"],
     owner: None,
     columns: &[
-        Column::id("proposal", "The proposal's id."),
+        Column::id("proposal", "The proposal's id.").found_by(Lookup::ShortId),
         Column::text(
             "leaf",
             "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
             "The hash of the log entry that opened the proposal. What approvers sign contains it.",
         ),
-        Column::time("opened_at", "When the proposal was opened."),
+        Column::time("opened_at", "When the proposal was opened.").found_by(Lookup::Days),
         Column::one_of("kind", Subject::NAMES, "What the proposal is about.").filterable(),
         Column::json(
             "subject",
@@ -31,6 +34,41 @@ pub static PROPOSALS: Report = Report {
              are empty here: the entry of the log has them.",
         ),
         Column::object("booking", BOOKING, "The size of a booking.").optional(),
+        Column::id("transaction", "The transfer, if the proposal is about one.")
+            .found_by(Lookup::ShortId)
+            .optional(),
+        Column::id("client", "The client whose money the transfer pays.")
+            .found_by(Lookup::Through(&CLIENTS))
+            .filterable()
+            .optional(),
+        Column::text("client_label", "Example Ltd", "What people call the client.")
+            .computed("SELECT label FROM clients WHERE clients.client = proposals.client")
+            .optional(),
+        Column::id("wallet", "The wallet that pays the transfer.")
+            .found_by(Lookup::Through(&WALLETS))
+            .filterable()
+            .optional(),
+        Column::text("asset", "litecoin-regtest/ltc", "What the transfer pays.")
+            .filterable()
+            .optional(),
+        Column::amount("amount", "How much the transfer pays.").optional(),
+        VALUE,
+        CURRENCY,
+        Column::text(
+            "destination",
+            "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
+            "The address that the transfer pays.",
+        )
+        .found_by(Lookup::Whole)
+        .filterable()
+        .optional(),
+        Column::text(
+            "reference",
+            "payout-4711",
+            "The transfer's or booking's number in the accounting system.",
+        )
+        .found_by(Lookup::Part)
+        .optional(),
         Column::id("maker", "The person who asks. This person can't approve."),
         Column::integer("policy_version", "The policy that says who must approve."),
         Column::integer("approvals_needed", "How many people must approve."),
@@ -112,7 +150,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         rows.update(&[&id], closed)
     };
     match event {
-        E::Opened(opened) => rows.insert(json!({
+        E::Opened(opened) => {
+            rows.insert(json!({
             "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
             "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
             "booking": booking_size(rows, &opened.subject)?,
@@ -120,7 +159,9 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
             "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
             "state": "open", "changed_at": happened.time,
-        })),
+        }))?;
+            rows.update(&[&id], subject_columns(rows, &opened.subject)?)
+        }
         E::Approved(_) | E::Declined(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
         E::Vetoed(vetoed) => close("vetoed", format!("officer {} vetoed it", vetoed.person).into()),
@@ -130,6 +171,29 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Fulfilled(_) => close("fulfilled", Value::Null),
         E::Burnt(burnt) => close("burnt", json!(burnt.reason)),
     }
+}
+
+/// Copies what lists are filtered and sorted by, because an index can't reach into another table.
+fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
+    if let Subject::Book(booking) = subject {
+        return Ok(json!({ "reference": booking.reference }));
+    }
+    let Subject::Transfer(proposed) = subject else { return Ok(json!({})) };
+    let id = proposed.intent.transfer;
+    let transfers = rows.of_report(&TRANSFERS);
+    let transfer = transfers.find(&[&id])?.ok_or_else(|| transfers.missing(&[&id]))?;
+    let copied = [
+        "transaction",
+        "client",
+        "wallet",
+        "asset",
+        "amount",
+        "value",
+        "currency",
+        "destination",
+        "reference",
+    ];
+    Ok(copied.into_iter().map(|name| (name, transfer.get(name).clone())).collect())
 }
 
 /// Leaves out the accounts of a large booking, so that lists stay small. The result is still a [`Subject`].

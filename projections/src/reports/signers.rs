@@ -1,6 +1,6 @@
 //! Signers, and whether the server could last reach them.
 
-use crate::{Column, FoldError, LoggedEvent, Report, Rows};
+use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Event, Stream,
@@ -17,8 +17,11 @@ pub static SIGNERS: Report = Report {
     key: &["signer"],
     owner: None,
     columns: &[
-        Column::id("signer", "The signer's id."),
-        Column::text("label", "Zurich 1", "What people call the signer.").optional().sortable(),
+        Column::id("signer", "The signer's id.").found_by(Lookup::ShortId),
+        Column::text("label", "Zurich 1", "What people call the signer.")
+            .found_by(Lookup::Part)
+            .optional()
+            .sortable(),
         Column::text(
             "identity_key",
             "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",

@@ -1,11 +1,13 @@
 //! Transfers, their attempts, and what signers answered about them. The columns have the API's names: `transaction`
 //! is a transfer's id, and `transaction_id` the id of one of its transactions on the blockchain.
 
-use crate::{Column, FoldError, LoggedEvent, Owner, Report, Rows};
+use super::prices::{CURRENCY, VALUE, valuation, value_columns};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Bytes, Event, Intent, PersonId, Stream,
     deposit::BlockRef,
+    policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
     transfer::{
         Abandoned, AttemptAuthorised, Confirmed, Requested, ReturnAuthorised, ReturnPurpose,
@@ -21,9 +23,9 @@ pub static TRANSFERS: Report = Report {
     key: &["transaction"],
     owner: Some(Owner::Account),
     columns: &[
-        Column::id("transaction", "The transfer's id."),
-        Column::time("requested_at", "When the transfer was requested."),
-        Column::text("reference", "payout-4711", "The order's number in the accounting system.")
+        Column::id("transaction", "The transfer's id.").found_by(Lookup::ShortId),
+        Column::time("requested_at", "When the transfer was requested.").found_by(Lookup::Days),
+        Column::text("reference", "payout-4711", "The order's number in the accounting system.").found_by(Lookup::Part)
             .filterable()
             .optional(),
         Column::text("ordered", "2026-01-31", "The day of the order, in UTC.").optional(),
@@ -33,8 +35,8 @@ pub static TRANSFERS: Report = Report {
         )
         .filterable()
         .optional(),
-        Column::id("account", "The account that pays.").filterable(),
-        Column::id("wallet", "The wallet that pays.").filterable(),
+        Column::id("account", "The account that pays.").found_by(Lookup::Through(&ACCOUNTS)).filterable(),
+        Column::id("wallet", "The wallet that pays.").found_by(Lookup::Through(&WALLETS)).filterable(),
         Column::text("client_label", "Example Ltd", "What people call the client.")
             .computed(
                 "SELECT clients.label FROM clients JOIN accounts ON accounts.client = clients.client
@@ -48,15 +50,16 @@ pub static TRANSFERS: Report = Report {
             "asset",
             "litecoin-regtest/ltc",
             "What is paid: a network and a currency on it.",
-        ),
+        ).filterable(),
         Column::text("network", "litecoin-regtest", "The blockchain on which it is paid."),
-        Column::amount("amount", "How much is paid.").sortable(),
+        Column::amount("amount", "How much is paid."),
+ VALUE, CURRENCY,
         Column::boolean("includes_fee", "Whether the network's fee comes out of `amount`."),
         Column::text(
             "destination",
             "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
             "The address that is paid.",
-        )
+        ).found_by(Lookup::Whole)
         .filterable(),
         Column::text(
             "destination_label",
@@ -238,7 +241,9 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::MoveRequested(requested) => {
             let decision =
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
-            let new = NewTransfer { intent: &requested.intent, maker: None, decision, delay_s: 0 };
+            let intent = &requested.intent;
+            let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
+            let new = NewTransfer { intent, maker: None, decision, delay_s: 0, priced };
             insert(rows, happened, &new)?;
             set_state("approved", json!({ "approved_at": happened.time }))
         }
@@ -294,7 +299,9 @@ fn insert_payment(
 ) -> Result<(), FoldError> {
     let Requested { intent, maker, decision, .. } = requested;
     let delay_s = decision.delay_s;
-    let new = NewTransfer { intent, maker: Some(*maker), decision: json!(decision), delay_s };
+    let priced = decision.priced.clone();
+    let new =
+        NewTransfer { intent, maker: Some(*maker), decision: json!(decision), delay_s, priced };
     insert(rows, happened, &new)?;
     let id = intent.transfer;
     rows.update(&[&id], json!({ "client": requested.client, "proposal": requested.proposal }))?;
@@ -310,6 +317,7 @@ struct NewTransfer<'a> {
     maker: Option<PersonId>,
     decision: Value,
     delay_s: u64,
+    priced: Option<Valuation>,
 }
 
 fn insert(
@@ -317,7 +325,7 @@ fn insert(
     happened: &LoggedEvent<'_>,
     new: &NewTransfer<'_>,
 ) -> Result<(), FoldError> {
-    let NewTransfer { intent, maker, decision, delay_s } = new;
+    let NewTransfer { intent, maker, decision, delay_s, priced } = new;
     rows.insert(json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
@@ -326,7 +334,8 @@ fn insert(
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
         "fee_cap": intent.fee_cap, "maker": maker, "decision": decision, "delay_s": delay_s, "state": "awaiting-approval",
         "changed_at": happened.time,
-    }))
+    }))?;
+    rows.update(&[&intent.transfer], value_columns(priced.as_ref()))
 }
 
 /// The columns about the attempt that is in a block.

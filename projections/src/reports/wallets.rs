@@ -2,7 +2,7 @@
 //! wallets contain. Each debits one account of the ledger, and credits another with the same amount.
 
 use super::accounts::SIDES;
-use crate::{Column, FoldError, LoggedEvent, Report, Rows};
+use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Report, Rows};
 use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,
@@ -18,11 +18,12 @@ pub static WALLETS: Report = Report {
     key: &["wallet"],
     owner: None,
     columns: &[
-        Column::id("wallet", "The wallet's id."),
+        Column::id("wallet", "The wallet's id.").found_by(Lookup::ShortId),
         Column::text("label", "Main treasury", "What people call the wallet.")
+            .found_by(Lookup::Part)
             .optional()
             .sortable(),
-        Column::time("created_at", "When the wallet was created."),
+        Column::time("created_at", "When the wallet was created.").found_by(Lookup::Days),
         Column::text("network", "litecoin-regtest", "The blockchain on which the wallet is.")
             .filterable(),
         Column::id("key", "The key that signs the wallet's transactions.").filterable(),
@@ -43,6 +44,11 @@ pub static WALLETS: Report = Report {
             "The wallet that replaces this one, if people decided to give this one up.",
         )
         .optional(),
+        Column::rows(
+            "holdings",
+            &HOLDINGS,
+            "What the wallet holds of each asset, according to the books.",
+        ),
     ],
     fold,
 };
@@ -75,9 +81,12 @@ pub static ADDRESSES: Report = Report {
     key: &["wallet", "branch", "number"],
     owner: None,
     columns: &[
-        Column::id("wallet", "The wallet to which the address belongs.").filterable(),
-        Column::time("derived_at", "When the address was created."),
+        Column::id("wallet", "The wallet to which the address belongs.")
+            .found_by(Lookup::Through(&WALLETS))
+            .filterable(),
+        Column::time("derived_at", "When the address was created.").found_by(Lookup::Days),
         Column::text("address", "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", "The address.")
+            .found_by(Lookup::Whole)
             .filterable(),
         Column::one_of(
             "branch",
@@ -92,6 +101,7 @@ pub static ADDRESSES: Report = Report {
             "How the address is derived from the key: `branch/number` (BIP 32).",
         ),
         Column::id("account", "The account to which deposits at this address belong.")
+            .found_by(Lookup::Through(&ACCOUNTS))
             .filterable()
             .optional(),
         Column::id("key", "The key from which the address is derived.")

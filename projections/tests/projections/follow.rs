@@ -78,7 +78,8 @@ impl ReadLog for Shown {
 
 fn tables(path: &Path) -> Vec<(String, Vec<Vec<Value>>)> {
     let db = Connection::open(path).unwrap();
-    let names = "SELECT name FROM sqlite_schema WHERE type = 'table' ORDER BY name";
+    // The layout of an index of parts depends on which entries were applied together.
+    let names = "SELECT name FROM sqlite_schema WHERE type = 'table' AND name NOT GLOB '*_parts*' ORDER BY name";
     let mut names = db.prepare(names).unwrap();
     let names: Vec<String> =
         names.query_map([], |row| row.get(0)).unwrap().map(Result::unwrap).collect();

@@ -7,16 +7,16 @@ use crate::{
 use serde_json::{Value, json};
 use std::{collections::BTreeSet, fmt::Display};
 use strongroom_domain::{
-    Bytes, ClientId, Command, Digest, Position, ProposalId,
+    Bytes, ClientId, Command, Date, Digest, Position, ProposalId,
     proposal::ProveReserves,
     reserves::{Committed, Tree},
     statement::Answer,
     transfer::AttemptSigned,
 };
 use strongroom_projections::{
-    ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, ENTRIES, Filter, HOLDINGS,
-    HOLDS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS, RESERVES, Report, Row, SIGNERS,
-    TRANSFERS, WALLETS,
+    ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
+    Filter, HOLDINGS, HOLDS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS, RESERVES,
+    Report, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 /// Transfer 1 is final, 2 waits for answers, 3 was refused by the policy, and 4 failed.
@@ -290,23 +290,25 @@ async fn lists_are_paged_both_ways_without_holes() {
 #[tokio::test]
 async fn a_sorted_list_is_paged_both_ways_without_holes() {
     let (_, projections, _directory) = request().await;
-    for newest_first in [false, true] {
-        let mut page = Page { limit: 1, after: None, newest_first };
-        let mut filter = Filter::default().sorted_by("amount", None);
-        let mut seen = Vec::new();
-        loop {
-            let transfers = projections.view(|view| view.page(&TRANSFERS, &filter, page));
-            let (rows, next) = transfers.unwrap();
-            seen.extend(rows.iter().map(|row| row.get("transaction").clone()));
-            let Some(next) = next else { break };
-            page = page.after(next);
-            filter = filter.sorted_by("amount", Some(rows[0].get("amount").clone()));
+    // No transfer has a value, so that order is the one of equal rows.
+    for (column, order) in [("state", [2, 1, 4, 3]), ("value", [1, 2, 3, 4])] {
+        for newest_first in [false, true] {
+            let mut page = Page { limit: 1, after: None, newest_first };
+            let mut filter = Filter::default().sorted_by(column, None);
+            let mut seen = Vec::new();
+            loop {
+                let transfers = projections.view(|view| view.page(&TRANSFERS, &filter, page));
+                let (rows, next) = transfers.unwrap();
+                seen.extend(rows.iter().map(|row| row.get("transaction").clone()));
+                let Some(next) = next else { break };
+                page = page.after(next);
+                filter = filter.sorted_by(column, Some(rows[0].get(column).clone()));
+            }
+            if newest_first {
+                seen.reverse();
+            }
+            assert_eq!(seen, order.map(|n| json!(transfer(n))));
         }
-        if newest_first {
-            seen.reverse();
-        }
-        // 7, 7, 9 and 100000, which as texts would have another order.
-        assert_eq!(seen, [2, 3, 4, 1].map(|n| json!(transfer(n))));
     }
     let wrong = Filter::default().sorted_by("rule", None);
     let wrong = projections.view(|view| view.page(&TRANSFERS, &wrong, ALL)).unwrap_err();
@@ -348,4 +350,30 @@ async fn things_are_found_by_ids_addresses_and_transactions() {
     assert_eq!(find(own.text("address"), Some(&[CLIENT].into())), [account]);
     assert!(find(own.text("address"), Some(&BTreeSet::new())).is_empty());
     assert!(find("", None).is_empty());
+}
+
+#[tokio::test]
+async fn lists_are_narrowed_by_a_search_or_by_days() {
+    let (world, projections, _directory) = request().await;
+    let count = |report, filter| rows(&projections, report, filter).len();
+    let search = |text: &str| Filter { search: vec![text.to_owned()], ..Filter::default() };
+    assert_eq!(count(&TRANSFERS, search("lstranger")), 1);
+    assert_eq!(count(&TRANSFERS, search(&LTC.wallet().to_string())), 3);
+    assert_eq!(count(&PROPOSALS, search(&transfer(2).to_string())), 1);
+    let of_client = search(&CLIENT.to_string());
+    assert_eq!(count(&DEPOSITS, of_client.clone()), 4);
+    assert_eq!(count(&DEPOSITS, of_client.of_clients(Some(BTreeSet::new()))), 0);
+    let today = Some(Date::of(world.now()));
+    let tomorrow = Some(Date::of(world.now().plus_seconds(86_400)));
+    assert_eq!(count(&TRANSFERS, Filter { until: today, ..Filter::default() }), 4);
+    assert_eq!(count(&TRANSFERS, Filter { since: tomorrow, ..Filter::default() }), 0);
+}
+
+#[tokio::test]
+async fn a_destination_has_only_its_confirmed_payments() {
+    let (_, projections, _directory) = request().await;
+    let transfer = row(&projections, &TRANSFERS, transfer(1));
+    let destination = row(&projections, &DESTINATIONS, transfer.text("destination"));
+    assert_eq!(destination.get("payment_count"), 1);
+    assert_eq!(destination.get("paid"), &json!({ "litecoin-regtest/ltc": "100000" }));
 }

@@ -12,7 +12,6 @@
 )]
 
 use std::fs::File;
-use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::time::{Duration, Instant, SystemTime};
@@ -21,7 +20,7 @@ use clap::{Args, Parser, Subcommand};
 use strongroom_domain::policy::{CENTS, Valuation};
 use strongroom_domain::{Asset, FundsModel, Network, key::Protocol, observation::ChainFact};
 use strongroom_tests::deployment::{
-    ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks,
+    ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks, port_or_another,
 };
 use strongroom_tests::installed::{is_installed, repository_file};
 use strongroom_tests::invitations::Newcomers;
@@ -60,8 +59,8 @@ struct Run {
     /// Also make a deposit and a withdrawal over Lightning. Its nodes take minutes to build the first time.
     #[arg(long)]
     lightning: bool,
-    /// Port of the server's REST interface.
-    #[arg(long, default_value_t = 3008)]
+    /// Port of the custody pages and the REST interface. If it is taken, another one is used.
+    #[arg(long, default_value_t = CUSTODY_PORT)]
     port: u16,
     /// When `make quick-start` began, in Unix seconds. It is used to print how long the first
     /// withdrawal took.
@@ -76,9 +75,13 @@ struct Run {
 /// running quick start holds a lock on it.
 const MARK: &str = ".strongroom-deployment";
 
+const CUSTODY_PORT: u16 = 3008;
+const SECURITY_PORT: u16 = 8505;
+const COMPLIANCE_PORT: u16 = 8506;
+
 fn main() {
     let Arguments { root, part } = Arguments::parse();
-    let (oneshot, lightning, port, began, screenshots) = (false, false, 3008, None, None);
+    let (oneshot, lightning, port, began, screenshots) = (false, false, CUSTODY_PORT, None, None);
     let run_all = Part::Run(Run { oneshot, lightning, port, began, screenshots });
     match part.unwrap_or(run_all) {
         Part::Run(request) => run(&root, request),
@@ -102,16 +105,11 @@ fn give_up(why: &str) -> ! {
 fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     let began = began.map(|seconds| SystemTime::UNIX_EPOCH + Duration::from_secs(seconds));
     let began = began.unwrap_or_else(SystemTime::now);
-    // Checked before the folder is emptied, because another run could be using it.
-    if TcpListener::bind(("127.0.0.1", port)).is_err() {
-        give_up(&format!(
-            "port {port} is in use: end the other program, which `ss -ltnp 'sport = :{port}'` names. \
-             If it is another quick start, press Ctrl-C there"
-        ));
-    }
     let _lock = start_clean(root).unwrap_or_else(|why| give_up(&why));
     println!("== 1. An institution: chain nodes, HSM, four signers, log, server (about 10 s)");
+    let port = port_or_another(port);
     let mut strongroom = Deployment::found(root, Networks::without_bitcoin(), Some(port), None);
+    let security = strongroom.serve_security_at(port_or_another(SECURITY_PORT));
     println!("   charter   3 approvers (2 must agree), 1 initiator, 1 auditor");
     println!("   genesis   {} (pinned by every signer)", strongroom.desk.institution.genesis);
     println!("   server    {}", strongroom.server.url());
@@ -152,6 +150,7 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     receipts(&strongroom, &paid);
     reserves(&mut strongroom);
     let compliance_server = compliance(&strongroom, &payment);
+    let officer_link = compliance_server.invite_officer(&strongroom.desk);
     let newcomers = invitations(&strongroom, &waiting);
     let exchange = open_exchange(&strongroom, &compliance_server, &payment);
     if oneshot {
@@ -159,10 +158,12 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
     }
     println!("\nEvery step succeeded.");
     if let Some(folder) = screenshots {
-        strongroom.take_screenshots(&newcomers, &folder);
+        strongroom.take_screenshots(&newcomers, &officer_link, &folder);
         println!("The screenshots are in {}.", folder.display());
     } else if !oneshot {
-        where_next(&strongroom, &newcomers, root);
+        where_next(&strongroom, root);
+        print_links(&newcomers, &officer_link);
+        print_addresses(&strongroom.server.page(""), &security, &compliance_server.pages);
         attend_until_interrupt(&strongroom);
     }
     strongroom.stop();
@@ -454,7 +455,8 @@ fn compliance(strongroom: &Deployment, payment: &Payment) -> ComplianceServer {
     println!("== 9. A compliance server with a small list (about 7 s)");
     let from = 9;
     let listed = strongroom.networks.ethereum.account(from).to_string();
-    let server = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", &listed);
+    let port = port_or_another(COMPLIANCE_PORT);
+    let server = ComplianceServer::start_at(port, strongroom, "529900T8BM49AURSDO55", &listed);
     println!("   listed    {listed}");
     let desk = &strongroom.desk;
     let to_listed = Payment { destination: listed, ..payment.clone() };
@@ -466,8 +468,6 @@ fn compliance(strongroom: &Deployment, payment: &Payment) -> ComplianceServer {
         "   held      its deposit {}, until compliance officers decide",
         text(&held, "deposit")
     );
-    println!("   pages     {}", server.invite_officer(desk));
-    println!("             (open it once in a private window, as a compliance officer)");
     server
 }
 
@@ -511,7 +511,7 @@ fn print_exchange_command(settings: &Path) {
     println!("   python3 {} {}", repository_file(EXCHANGE_PROGRAM).display(), settings.display());
 }
 
-fn where_next(strongroom: &Deployment, newcomers: &Newcomers, root: &Path) {
+fn where_next(strongroom: &Deployment, root: &Path) {
     let url = strongroom.server.url();
     let token = &strongroom.desk.institution.auditor.token_file;
     println!("\nIt keeps serving; Ctrl-C stops everything. Where to look next:");
@@ -529,11 +529,24 @@ fn where_next(strongroom: &Deployment, newcomers: &Newcomers, root: &Path) {
     );
     println!("\nRun a day of an exchange in another terminal (docs/integrate/exchange.md):");
     print_exchange_command(&root.join("exchange.json"));
+}
+
+fn print_links(newcomers: &Newcomers, officer_link: &str) {
     println!(
         "\nOpen these links in a browser. Each works until you have created a passkey with it."
     );
     println!("   look around                     {}", newcomers.viewer);
     println!("   approve the waiting withdrawal  {}", newcomers.approver);
+    println!("   decide about the held deposit   {officer_link}");
+}
+
+fn print_addresses(custody: &str, security: &str, compliance: &str) {
+    println!(
+        "\nEach of the first two links opens custody and security. The third opens compliance."
+    );
+    println!("   custody     {custody}");
+    println!("   security    {security}");
+    println!("   compliance  {compliance}");
 }
 
 /// Does what others do while somebody tries the pages, until Ctrl-C.

@@ -3,7 +3,10 @@
 
 use serde_json::{Value, json};
 
-use super::Browser;
+use super::{Browser, session::Engine};
+
+/// The domain of a passkey that Firefox creates for itself, to let the device ask for a touch.
+const FIREFOX_DUMMY: &str = "make.me.blink";
 
 pub struct Authenticator<'a> {
     browser: &'a Browser,
@@ -31,7 +34,10 @@ impl Browser {
             "isUserConsenting": true,
             "isUserVerified": true,
         });
-        let id = self.post("/webauthn/authenticator", &request);
+        let id = match &self.engine {
+            Engine::Chromium(_) => self.post("/webauthn/authenticator", &request),
+            Engine::Firefox(firefox) => firefox.authenticator(&request),
+        };
         let id = id.as_str().expect("an authenticator").to_owned();
         Authenticator { browser: self, path: format!("/webauthn/authenticator/{id}") }
     }
@@ -46,11 +52,30 @@ impl Authenticator<'_> {
             rp_id: text(&held["rpId"]),
             used: held["signCount"].as_u64().unwrap_or_default(),
         };
-        held.as_array().expect("a list").iter().map(passkey).collect()
+        let passkeys = held.as_array().expect("a list").iter().map(passkey);
+        passkeys.filter(|passkey| passkey.rp_id != FIREFOX_DUMMY).collect()
     }
 
-    /// Stores the same passkeys as another one. Chromium has an authenticator for each tab.
+    /// How much one use raises a passkey's counter. Firefox tries the passkey before it uses it.
+    pub const fn counter_step(&self) -> u64 {
+        match self.browser.engine {
+            Engine::Chromium(_) => 1,
+            Engine::Firefox(_) => 2,
+        }
+    }
+
+    /// Whether it finds its passkey if a page allows several. That of Firefox 153 doesn't, on any page.
+    pub const fn chooses_among_passkeys(&self) -> bool {
+        matches!(self.browser.engine, Engine::Chromium(_))
+    }
+
+    /// Stores the same passkeys as another one. Chromium has an authenticator for each tab, while
+    /// the tabs of Firefox share one, which has them already.
     pub fn copy(&self, passkeys: &Value) {
+        if matches!(self.browser.engine, Engine::Firefox(_)) {
+            assert_eq!(self.export(), *passkeys, "Firefox can't take another browser's passkeys");
+            return;
+        }
         for passkey in passkeys.as_array().expect("a list") {
             self.browser.post(&format!("{}/credential", self.path), passkey);
         }

@@ -3,9 +3,10 @@
 
 use std::cell::RefCell;
 
-use serde_json::json;
+use super::{Browser, session::Engine};
 
-use super::Browser;
+/// The beginning of a warning that Firefox doesn't have.
+const ONLY_IN_CHROMIUM: &str = "pubKeyCredParams is missing";
 
 #[derive(Default)]
 pub(super) struct Console {
@@ -15,25 +16,23 @@ pub(super) struct Console {
 impl Console {
     /// Returns all errors and warnings so far, including violations of the content security policy.
     pub(super) fn read(&self, browser: &Browser) -> Vec<String> {
-        let new = browser.post("/se/log", &json!({"type": "browser"}));
         let mut messages = self.said.borrow_mut();
-        for entry in new.as_array().into_iter().flatten() {
-            let level = &entry["level"];
-            let text = entry["message"].as_str().unwrap_or_default();
-            if level == "SEVERE" || level == "WARNING" {
-                messages.push(text.to_owned());
-            }
-        }
+        messages.extend(match &browser.engine {
+            Engine::Chromium(chromium) => chromium.take_messages(),
+            Engine::Firefox(firefox) => firefox.take_messages(),
+        });
         messages.clone()
     }
 
     /// Panics if there is an unexpected message, or an expected one is missing.
     pub(super) fn judge(&self, browser: &Browser, expected: &[&str]) {
-        let messages = self.read(browser);
-        let is_unexpected = |text: &&String| !expected.iter().any(|part| text.contains(part));
-        let unexpected: Vec<_> = messages.iter().filter(is_unexpected).collect();
+        let unexpected = browser.unexpected_messages(expected);
         assert!(unexpected.is_empty(), "the browser complained: {unexpected:#?}");
-        for part in expected {
+        let messages = self.read(browser);
+        let is_firefox = matches!(browser.engine, Engine::Firefox(_));
+        for part in
+            expected.iter().filter(|part| !(is_firefox && part.starts_with(ONLY_IN_CHROMIUM)))
+        {
             let came = messages.iter().any(|text| text.contains(part));
             assert!(came, "the browser was to complain of {part:?}: {messages:#?}");
         }

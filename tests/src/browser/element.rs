@@ -45,7 +45,16 @@ impl<'a> Element<'a> {
 
     /// Clicks it with the pointer.
     pub fn click(&self) {
+        self.browser.count_click();
+        // Drivers don't scroll to what is behind a phone's bar at the bottom, as a person would.
+        let script = "arguments[0].scrollIntoView({ block: 'center' })";
+        let element = json!({ ELEMENT: self.path.trim_start_matches("/element/") });
+        self.browser.post("/execute/sync", &json!({ "script": script, "args": [element] }));
         self.browser.post(&format!("{}/click", self.path), &json!({}));
+    }
+
+    pub(super) fn clear(&self) {
+        self.browser.post(&format!("{}/clear", self.path), &json!({}));
     }
 
     pub fn write(&self, text: &str) {

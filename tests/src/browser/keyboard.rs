@@ -58,6 +58,10 @@ impl Browser {
             // No element can show its focus before the window has it.
             let focus = self.await_that("the window has the focus", || {
                 let focus = self.look(&script);
+                // After the page's last element, Firefox moves the focus to its toolbar.
+                if focus["inActiveWindow"] == false {
+                    self.focus_page();
+                }
                 (focus["isShown"] == true || focus["inActiveWindow"] == true).then_some(focus)
             });
             assert!(focus["isShown"] == true, "no focus is to be seen on {}", focus["html"]);

@@ -1,5 +1,6 @@
-//! Controls headless Chromium for tests like a person: with real processes, key presses, and a
-//! virtual authenticator for passkeys. The browser ends with its test.
+//! Controls a headless browser for tests like a person: with real processes, key presses, and a
+//! virtual authenticator for passkeys. The browser ends with its test. It is Chromium, or Firefox
+//! with `STRONGROOM_BROWSER=firefox`.
 //!
 //! This is a small client of `WebDriver`, which is JSON over HTTP (W3C WebDriver; WebAuthn Level 2
 //! §11 for authenticators). It uses the HTTP client that the tests have already. `fantoccini` needs
@@ -16,15 +17,16 @@
 
 mod accessibility;
 mod authenticator;
+mod chromium;
 mod console;
-mod driver;
 mod element;
+mod firefox;
 mod keyboard;
 mod session;
 mod tampering_proxy;
+mod tasks;
 
 pub use authenticator::{Authenticator, Passkey};
-pub use driver::Chromedriver;
 pub use element::Element;
 pub use keyboard::Key;
 pub use session::{Browser, Window};

@@ -1,13 +1,14 @@
 //! A browser with one page. It waits for elements and texts, but never repeats an action.
 
+use std::cell::Cell;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{Chromedriver, Element, console::Console};
+use super::{Element, chromium::Chromium, console::Console, firefox::Firefox};
 
 /// Long enough for a busy machine. Tests don't depend on it.
-const TIMEOUT: Duration = Duration::from_mins(1);
+pub(super) const TIMEOUT: Duration = Duration::from_mins(1);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Window {
@@ -20,19 +21,22 @@ pub struct Window {
 }
 
 impl Window {
-    pub const DESK: Self = Self { width: 1100, height: 1000, dark: false };
+    pub const DESK: Self = Self { width: 1440, height: 900, dark: false };
     /// A small phone in dark mode.
     pub const PHONE: Self = Self { width: 360, height: 740, dark: true };
 }
 
+/// The browser's program, which `STRONGROOM_BROWSER` chooses.
+pub(super) enum Engine {
+    Chromium(Box<Chromium>),
+    Firefox(Box<Firefox>),
+}
+
 /// [`Browser::close`] panics if the browser's console has an unexpected message.
 pub struct Browser {
-    http: reqwest::Client,
-    runtime: tokio::runtime::Runtime,
-    session: String,
+    pub(super) engine: Engine,
+    pub(super) clicks: Cell<u32>,
     console: Console,
-    // `drop` ends the session before chromedriver is killed.
-    driver: Chromedriver,
 }
 
 impl Browser {
@@ -47,41 +51,21 @@ impl Browser {
     }
 
     fn start(window: Window, proxy: Option<u16>) -> Self {
-        let driver = Chromedriver::start();
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let http = reqwest::Client::builder().timeout(TIMEOUT * 2).no_proxy().build();
-        let mut browser = Self {
-            http: http.expect("a client"),
-            runtime: runtime.expect("a runtime"),
-            session: format!("http://127.0.0.1:{}/session", driver.port),
-            console: Console::default(),
-            driver,
+        let engine = match std::env::var("STRONGROOM_BROWSER").as_deref().unwrap_or("chromium") {
+            "chromium" => Engine::Chromium(Box::new(Chromium::start(proxy))),
+            "firefox" => Engine::Firefox(Box::new(Firefox::start(proxy))),
+            other => panic!("STRONGROOM_BROWSER is {other:?}: set it to chromium or firefox"),
         };
-        let request = json!({"capabilities": {"alwaysMatch": {
-            "browserName": "chrome",
-            "webauthn:virtualAuthenticators": true,
-            "goog:loggingPrefs": {"browser": "ALL"},
-            "timeouts": {"script": TIMEOUT.as_millis()},
-            "goog:chromeOptions": {
-                "binary": browser.driver.chromium,
-                "args": arguments(proxy),
-            },
-        }}});
-        let made = browser.send(reqwest::Method::POST, "", Some(&request));
-        let id = made["sessionId"].as_str().expect("a session").to_owned();
-        browser.session = format!("{}/{id}", browser.session);
+        let browser = Self { engine, clicks: Cell::new(0), console: Console::default() };
         browser.resize(window);
         browser
     }
 
     pub fn resize(&self, window: Window) {
-        let Window { width, height, dark } = window;
-        let size =
-            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
-        self.devtools("Emulation.setDeviceMetricsOverride", &size);
-        let scheme = if dark { "dark" } else { "light" };
-        let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
-        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
+        match &self.engine {
+            Engine::Chromium(chromium) => chromium.resize(window),
+            Engine::Firefox(firefox) => firefox.resize(window),
+        }
     }
 
     fn answer(
@@ -90,18 +74,10 @@ impl Browser {
         path: &str,
         body: Option<&Value>,
     ) -> Result<Value, String> {
-        let mut request = self.http.request(method, format!("{}{path}", self.session));
-        if let Some(body) = body {
-            request = request.json(body);
+        match &self.engine {
+            Engine::Chromium(chromium) => chromium.answer(method, path, body),
+            Engine::Firefox(firefox) => firefox.answer(&method, path, body),
         }
-        let (status, mut body) = self.runtime.block_on(async {
-            let response = request.send().await.map_err(|error| error.to_string())?;
-            let status = response.status();
-            let body: Value = response.json().await.map_err(|error| error.to_string())?;
-            Ok::<_, String>((status, body))
-        })?;
-        let value = body["value"].take();
-        if status.is_success() { Ok(value) } else { Err(format!("{path}: {value}")) }
     }
 
     fn send(&self, method: reqwest::Method, path: &str, body: Option<&Value>) -> Value {
@@ -126,11 +102,6 @@ impl Browser {
 
     pub(super) fn delete(&self, path: &str) -> Value {
         self.send(reqwest::Method::DELETE, path, None)
-    }
-
-    /// Sends a command of the Chrome `DevTools` protocol.
-    pub fn devtools(&self, command: &str, parameters: &Value) -> Value {
-        self.post("/goog/cdp/execute", &json!({"cmd": command, "params": parameters}))
     }
 
     /// Opens a page and waits until it is loaded.
@@ -160,8 +131,14 @@ impl Browser {
 
     pub fn show(&self, tab: &str) {
         self.post("/window", &json!({ "handle": tab }));
-        // Otherwise the page doesn't have the focus.
-        self.devtools("Page.bringToFront", &json!({}));
+        self.focus_page();
+    }
+
+    pub(super) fn focus_page(&self) {
+        match &self.engine {
+            Engine::Chromium(chromium) => chromium.focus_page(),
+            Engine::Firefox(firefox) => firefox.focus_page(),
+        }
     }
 
     /// Runs a script of the form `return …`, which must not change the page.
@@ -221,11 +198,29 @@ impl Browser {
 
     /// Takes a screenshot of the window without scrollbars, as PNG.
     pub fn picture(&self) -> Vec<u8> {
+        self.take_picture(false)
+    }
+
+    /// Takes a screenshot of the page down to its end, as PNG.
+    pub fn picture_of_whole_page(&self) -> Vec<u8> {
+        self.take_picture(true)
+    }
+
+    fn take_picture(&self, is_whole_page: bool) -> Vec<u8> {
         use base64::Engine as _;
-        self.devtools("Emulation.setScrollbarsHidden", &json!({"hidden": true}));
-        let taken = self.devtools("Page.captureScreenshot", &json!({"format": "png"}));
-        let text = taken["data"].as_str().expect("a picture");
+        let picture = match &self.engine {
+            Engine::Chromium(chromium) => chromium.picture(is_whole_page),
+            Engine::Firefox(firefox) => firefox.picture(is_whole_page),
+        };
+        let text = picture.as_str().expect("a picture");
         base64::engine::general_purpose::STANDARD.decode(text).expect("base64")
+    }
+
+    /// Returns the console's errors and warnings so far that contain none of the `expected` texts.
+    pub fn unexpected_messages(&self, expected: &[&str]) -> Vec<String> {
+        let mut messages = self.console.read(self);
+        messages.retain(|text| !expected.iter().any(|part| text.contains(part)));
+        messages
     }
 
     /// Closes the browser. Panics if the console has a message that contains none of the `expected`
@@ -234,36 +229,4 @@ impl Browser {
     pub fn close(self, expected: &[&str]) {
         self.console.judge(&self, expected);
     }
-}
-
-impl Drop for Browser {
-    fn drop(&mut self) {
-        // Ends Chromium. If this fails, Chromium ends with chromedriver.
-        let _ = self.answer(reqwest::Method::DELETE, "", None);
-    }
-}
-
-fn arguments(proxy: Option<u16>) -> Vec<String> {
-    let mut arguments: Vec<String> = [
-        "--headless=new",
-        // Tests run as root in containers, where Chromium can't create its sandbox.
-        "--no-sandbox",
-        "--disable-dev-shm-usage",
-        "--disable-gpu",
-        "--no-first-run",
-        "--disable-background-networking",
-        "--disable-component-update",
-        "--disable-sync",
-        "--disable-extensions",
-        // With a pipe, Chromium also ends if chromedriver is killed.
-        "--remote-debugging-pipe",
-    ]
-    .map(str::to_owned)
-    .to_vec();
-    if let Some(port) = proxy {
-        arguments.push(format!("--proxy-server=127.0.0.1:{port}"));
-        // Otherwise Chromium connects to loopback without the proxy.
-        arguments.push("--proxy-bypass-list=<-loopback>".to_owned());
-    }
-    arguments
 }

@@ -74,10 +74,14 @@ impl ComplianceServer {
     /// Enrols and starts a compliance server whose list names this address, and waits until the log has the list. Other
     /// institutions know this one by `lei`.
     pub fn start(deployment: &Deployment, lei: &str, listed: &str) -> Self {
+        Self::start_at(free_port(), deployment, lei, listed)
+    }
+
+    /// Like [`Self::start`], with the pages at this port.
+    pub fn start_at(port: u16, deployment: &Deployment, lei: &str, listed: &str) -> Self {
         let desk = &deployment.desk;
         let folder = deployment.root.join("compliance");
         let identity = enrol_machine(deployment, &folder, "compliance");
-        let port = free_port();
         let config = folder.join("compliance.toml");
         let programs = desk.programs.clone();
         std::fs::write(&config, settings(deployment, &identity, lei, port)).expect("a file");
@@ -102,7 +106,11 @@ impl ComplianceServer {
 
     /// Gives the second approver the role compliance. Returns the link with which they sign in first.
     pub fn invite_officer(&self, desk: &Desk) -> String {
-        let person = &desk.institution.approvers[1].id;
+        self.invite_as_officer(desk, &desk.institution.approvers[1].id)
+    }
+
+    /// Like [`Self::invite_officer`], for any approver.
+    pub fn invite_as_officer(&self, desk: &Desk, person: &str) -> String {
         let roles = ["approver", "compliance", "initiator"];
         let rights = json!({ "person": person, "roles": roles, "groups": ["approvers"] });
         desk.change_people(&json!({ "change-rights": rights }));

@@ -171,6 +171,13 @@ impl Deployment {
         result
     }
 
+    /// Restarts the server with an address of its own for the pages about security. Returns that address.
+    pub fn serve_security_at(&mut self, port: u16) -> String {
+        self.server.add(&format!("\n[pages.security]\nlisten = \"127.0.0.1:{port}\"\n"));
+        self.restart_server(|_| ());
+        format!("http://localhost:{port}")
+    }
+
     /// The gate beside the Lightning node.
     pub fn gate(&mut self) -> &mut GateProcess {
         self.gate.as_mut().expect("start the networks with Lightning")
@@ -194,6 +201,16 @@ impl Deployment {
     pub fn log_file(&self) -> PathBuf {
         self.server.data.join("log.db")
     }
+}
+
+/// Returns this port of loopback. If it is taken, says so and returns a free one.
+pub fn port_or_another(port: u16) -> u16 {
+    if std::net::TcpListener::bind(("127.0.0.1", port)).is_ok() {
+        return port;
+    }
+    let other = free_port();
+    println!("   port      {other} instead of {port}, which another program uses");
+    other
 }
 
 fn create_folder(root: &Path) -> PathBuf {

@@ -18,7 +18,7 @@ pub(in crate::rest) const ID: &str = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f";
 
 type Schemas = Map<String, Value>;
 
-static POSITION: Column =
+pub(super) static POSITION: Column =
     Column::integer("position", "The position of the log entry that created the row.");
 
 /// The GET operations of all reports by path, and the schemas that they use.
@@ -65,7 +65,7 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     schemas.insert(format!("{row}Page"), page);
     let content = json!({
         "application/json": { "schema": reference(&format!("{row}Page")) },
-        "text/csv": { "schema": { "type": "string" }, "example": csv::write(endpoint.report, &[]) },
+        "text/csv": { "schema": { "type": "string" }, "example": csv::header(endpoint.report) },
     });
     let filters = endpoint.filters().map(|column| {
         let mut description = format!("Returns only rows with this value. {}", column.description);
@@ -74,7 +74,10 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
         }
         parameter(column, "query", &description)
     });
-    let paging = PAGING.iter().map(|column| parameter(column, "query", column.description));
+    let paging = endpoint
+        .lookups()
+        .chain(PAGING)
+        .map(|column| parameter(column, "query", column.description));
     let id = endpoint.path.rsplit('/').next().unwrap_or(endpoint.report.name);
     let (summary, _) = endpoint.report.description.split_once('.').unwrap_or_default();
     let sorting = sorting(endpoint);

@@ -27,7 +27,7 @@ use super::{
     negotiation::Preference,
 };
 use crate::{
-    application::{Application, Paging, key_column},
+    application::{Application, Paging, as_written, key_column},
     caller::Caller,
     failure::Failure,
     reports::{ENDPOINTS, Endpoint},
@@ -52,7 +52,10 @@ pub(super) fn routes() -> Router<Shared> {
                 let sort = filter.sort.clone();
                 let (rows, next) = application.rows(&caller, endpoint.report, filter, page).await?;
                 let next = next.map(|after| Next::new(after, &rows, sort.as_ref()));
-                Ok::<_, Problem>(answer(endpoint.report, &rows, next.as_ref(), &uri, &headers))
+                if wants_csv(&headers) {
+                    return Ok(csv_page(&application, endpoint.report, &rows, next.as_ref(), &uri));
+                }
+                Ok::<_, Problem>(json_page(&rows, next.as_ref()))
             };
         let item = move |State(application): State<Application>,
                          caller: Caller,
@@ -98,23 +101,23 @@ impl Next {
     }
 }
 
-/// Writes a page as JSON, or as CSV if the caller accepts that.
-fn answer(
+fn json_page(rows: &[Row], next: Option<&Next>) -> Response {
+    let after = next.map(|next| next.after);
+    let value = next.and_then(|next| next.value.as_ref());
+    Json(json!({ "items": rows, "next": after, "next_value": value })).into_response()
+}
+
+fn csv_page(
+    application: &Application,
     report: &Report,
     rows: &[Row],
     next: Option<&Next>,
     uri: &Uri,
-    headers: &HeaderMap,
 ) -> Response {
-    if !wants_csv(headers) {
-        let after = next.map(|next| next.after);
-        let value = next.and_then(|next| next.value.as_ref());
-        let page = json!({ "items": rows, "next": after, "next_value": value });
-        return Json(page).into_response();
-    }
     let link = next.map(|next| [(LINK, format!("<{}>; rel=\"next\"", next_page(uri, next)))]);
     let kind = [(CONTENT_TYPE, "text/csv; charset=utf-8")];
-    (kind, link, csv::write(report, rows)).into_response()
+    let tokens = application.bus().read(strongroom_domain::State::tokens);
+    (kind, link, csv::write(report, rows, &tokens)).into_response()
 }
 
 /// Reads a query: the filters, and which page.
@@ -131,7 +134,16 @@ pub fn read_query(
         if !given.insert(name.as_str()) {
             return Err(Failure::Malformed(format!("{name} is given twice: give it once")));
         }
+        let is_lookup = endpoint.lookups().any(|lookup| lookup.name == name);
         match name.as_str() {
+            "q" if is_lookup && value.trim().is_empty() => {}
+            "q" if is_lookup => filter.search = as_written(value.trim()),
+            "since" if is_lookup => {
+                filter.since = Some(parse(name, value, "a day such as 2026-01-31")?);
+            }
+            "until" if is_lookup => {
+                filter.until = Some(parse(name, value, "a day such as 2026-01-31")?);
+            }
             "limit" => paging.limit = Some(parse(name, value, "1 to 500")?),
             "after" => paging.after = Some(parse(name, value, "a number")?),
             "newest_first" => paging.newest_first = Some(parse(name, value, "true or false")?),
@@ -166,7 +178,8 @@ fn parse<T: std::str::FromStr>(name: &str, value: &str, expected: &str) -> Resul
 }
 
 fn unknown(endpoint: &Endpoint, name: &str) -> Failure {
-    let mut parameters: Vec<_> = endpoint.filters().map(|column| column.name).collect();
+    let mut parameters: Vec<_> =
+        endpoint.filters().chain(endpoint.lookups()).map(|column| column.name).collect();
     parameters.extend(["limit", "after", "newest_first", "sort", "after_value"]);
     Failure::Malformed(format!(
         "there is no parameter `{name}` here: use {}",

@@ -11,7 +11,7 @@ use strongroom_domain::{AccountId, Date};
 use strongroom_projections::{POSTINGS, StatementScope};
 use utoipa::IntoParams;
 
-use super::{Next, answer, wants_csv};
+use super::{Next, csv_page, wants_csv};
 use crate::{
     application::{AccountStatement, Application, Paging},
     caller::Caller,
@@ -63,7 +63,7 @@ pub(in crate::rest) async fn account_statement(
         return Ok(Json(statement).into_response());
     }
     let next = statement.next.map(|last| Next::new(last, &statement.lines, None));
-    Ok(answer(&POSTINGS, &statement.lines, next.as_ref(), &uri, &headers))
+    Ok(csv_page(&application, &POSTINGS, &statement.lines, next.as_ref(), &uri))
 }
 
 /// The posting among the events of an entry.

@@ -13,6 +13,7 @@ mod idempotency;
 mod ledger_cli;
 mod limits;
 mod log;
+mod mail;
 mod negotiation;
 mod observers;
 mod orders;

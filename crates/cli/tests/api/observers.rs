@@ -8,7 +8,8 @@ use serde_json::{Value, json};
 use strongroom_api::clock;
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
-    Actor, Amount, Bytes, Command, DepositId, Digest, LogId, Network, PersonId,
+    AccountId, Actor, Amount, Bytes, Command, DepositId, Digest, LogId, Network, PersonId,
+    WalletId,
     charter::{Machine, PeopleChange, Role, Signed},
     clearance::Check,
     deposit::{BlockRef, DepositSeen, Origin},
@@ -57,7 +58,7 @@ fn house_with_observer() -> House {
     house
 }
 
-async fn execute(bus: &Bus, command: Command) {
+pub(crate) async fn execute(bus: &Bus, command: Command) {
     bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
 }
 
@@ -73,6 +74,30 @@ async fn demand_observer(bus: &Bus) {
     execute(bus, Command::EnactPolicy { proposal }).await;
 }
 
+/// Records a deposit that has its confirmations, and whose senders are unknown.
+pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: AccountId) -> DepositId {
+    let address = bus.read(|state| {
+        let holding = state.wallets.get(&wallet).unwrap().holding().unwrap();
+        holding.addresses.deposits_from(0).next().unwrap().1.clone()
+    });
+    let place = format!("{}:0", "ef".repeat(32));
+    let id = DepositId::of(Network::LITECOIN_REGTEST, &place);
+    let seen = DepositSeen {
+        wallet,
+        address,
+        account,
+        asset: Network::LITECOIN_REGTEST.native_asset(),
+        amount: Amount::new(500_000),
+        origin: Origin::Payment,
+        place,
+        block: BlockRef { height: 102, hash: "12".repeat(32) },
+        senders: None,
+    };
+    execute(bus, Command::SeeDeposit { deposit: id, seen }).await;
+    execute(bus, Command::CreditDeposit { deposit: id, confirmations: 6 }).await;
+    id
+}
+
 impl AwaitedDeposit {
     /// Lets the policy demand an observer, and records a deposit.
     fn record(house: &House) -> Self {
@@ -80,25 +105,7 @@ impl AwaitedDeposit {
         let account = house.account;
         house.with_bus(async move |bus| {
             demand_observer(bus).await;
-            let address = bus.read(|state| {
-                let holding = state.wallets.get(&wallet).unwrap().holding().unwrap();
-                holding.addresses.deposits_from(0).next().unwrap().1.clone()
-            });
-            let place = format!("{}:0", "ef".repeat(32));
-            let id = DepositId::of(Network::LITECOIN_REGTEST, &place);
-            let seen = DepositSeen {
-                wallet,
-                address,
-                account,
-                asset: Network::LITECOIN_REGTEST.native_asset(),
-                amount: Amount::new(500_000),
-                origin: Origin::Payment,
-                place,
-                block: BlockRef { height: 102, hash: "12".repeat(32) },
-                senders: None,
-            };
-            execute(bus, Command::SeeDeposit { deposit: id, seen }).await;
-            execute(bus, Command::CreditDeposit { deposit: id, confirmations: 6 }).await;
+            let id = record_deposit(bus, wallet, account).await;
             bus.read(|state| Self {
                 id,
                 content: fact_content(state, ChainFact::Deposit(id)).unwrap(),

@@ -89,6 +89,10 @@ const OTHER: &str = "00000000-0000-4000-9000-000000000001";
 /// Adds withdrawals, with their proposals and an entry each, to the reports of a server that doesn't run.
 fn add_withdrawals(reports: &Path, copies: u32) {
     let db = rusqlite::Connection::open(reports).unwrap();
+    // The indexes of a million rows don't fit into the usual cache.
+    db.execute_batch("PRAGMA cache_size = -500000; PRAGMA synchronous = OFF").unwrap();
+    // Times never go back, so the original must be older than its copies.
+    db.execute_batch("UPDATE transfers SET requested_at = '2023-01-01T00:00:00.000000Z'").unwrap();
     let row = ("row", "1000000 + n");
     let position = ("position", "1000000 + n");
     let id = "printf('00000000-0000-4000-8000-%012d', n)";
@@ -105,6 +109,9 @@ fn add_withdrawals(reports: &Path, copies: u32) {
         ("proposal", id),
         ("client", client.as_str()),
         ("amount", "CAST(n * 7919 % 1000003 + 1 AS TEXT)"),
+        ("value", "iif(n % 50, CAST(n * 7919 % 1000003 AS TEXT), NULL)"),
+        ("currency", "'usd'"),
+        ("reference", "'payout-' || n"),
         ("state", state),
         ("requested_at", time),
         ("changed_at", time),
@@ -121,11 +128,36 @@ fn paths(transfer: &Value) -> Vec<String> {
     let text = |column: &str| transfer[column].as_str().unwrap_or("payout-1").to_owned();
     let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
     let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
-    let more =
-        [String::new(), "state=confirmed".to_owned(), format!("state=confirmed&client={OTHER}")];
+    let more = [
+        String::new(),
+        "state=confirmed".to_owned(),
+        format!("state=confirmed&client={OTHER}"),
+        "q=payout".to_owned(),
+        "q=OUT-471".to_owned(),
+        "q=00000471".to_owned(),
+        "q=nobody".to_owned(),
+        format!("q={}", text("wallet")),
+    ];
     let mut paths: Vec<_> =
         ["/", "/deposits", "/clients", "/wallets", "/approvals"].map(str::to_owned).into();
+    paths.extend(
+        ["/search?text=payout", "/search?text=00000471", "/approvals?sort=value"]
+            .map(str::to_owned),
+    );
+    paths.push(format!("/wallets/{}", text("wallet")));
+    paths.push("/wallets/new".to_owned());
+    paths.push(format!("/withdrawals/new?client={}", text("client")));
+    paths.extend(["/security", "/security/log", "/security/log?stream=freezes"].map(str::to_owned));
+    paths.extend(["/policy", "/destinations", "/destinations?q=nobody"].map(str::to_owned));
     paths.push(format!("/withdrawals/{}", text("transaction")));
+    paths.push(format!("/clients/{}", text("client")));
+    paths.push(format!("/clients/{}/statement", text("client")));
+    paths.push("/people".to_owned());
+    // These are the orders that the page offers. With days far from its beginning, `changed_at` is refused as too slow.
+    for days in ["since=2023-11-14&until=2023-11-14", "since=2023-11-16"] {
+        let sorts = ["newest", "oldest", "value"];
+        paths.extend(sorts.map(|sort| format!("/withdrawals?{days}&sort={sort}")));
+    }
     for filter in filters.chain(more) {
         paths.push(format!("/withdrawals?{filter}"));
         let sorts = TRANSFERS.columns.iter().filter(|column| column.sortable);
@@ -150,13 +182,36 @@ async fn pages_stay_small_however_many_withdrawals_there_are() {
     server.stop().await;
     add_withdrawals(&house.path("data/read.db"), copies);
     let server = house.serve().await;
-    for path in paths(&transfer) {
+    let deposits = server.get(&eve, "/deposits").await;
+    let deposit = format!("/deposits/{}", deposits.body["items"][0]["deposit"].as_str().unwrap());
+    for path in paths(&transfer).into_iter().chain([deposit]) {
+        let reader = if path.starts_with("/withdrawals/new") { &ian } else { &eve };
         let started = Instant::now();
-        let page = server.raw(&path, Some(&eve)).await;
+        let page = server.raw(&path, Some(reader)).await;
         println!("{:8.1?} {:6} bytes {path}", started.elapsed(), page.bytes.len());
         assert_eq!(page.status, 200, "{path}");
         assert!(page.bytes.len() < 100_000, "{path} has {} bytes", page.bytes.len());
     }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
+    let house = House::new();
+    let officer = house.token_as(Role::Officer);
+    let server = house.serve().await;
+    let eve = house.token("eve");
+    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let client = account.body["account"]["client"].as_str().unwrap();
+    let read = async |path: &str| server.raw(path, Some(&eve)).await.text();
+    assert!(!read("/clients").await.contains(">Frozen<"));
+    let freeze = json!({ "scope": { "client": client }, "reason": "A <b>theft</b>" });
+    let frozen = server.post(&officer, "/freezes", "freeze", &freeze).await;
+    assert_eq!(frozen.status, 201, "{frozen:?}");
+    assert!(read("/clients").await.contains(">Frozen<"));
+    let page = read(&format!("/clients/{client}")).await;
+    assert!(page.contains("of this client are frozen"), "{page}");
+    assert!(page.contains("A &lt;b&gt;theft&lt;/b&gt;"), "{page}");
     server.stop().await;
 }
 
@@ -235,18 +290,7 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let officer = house.token_as(Role::Compliance);
     let server = house.serve().await;
     let read = async |path: &str| server.raw(path, Some(&officer)).await.text();
-    let body = payment(house.account, house.wallet, 5000, &house.allowed);
-    let response = server.post(&house.token("cyd"), "/transactions", "asked", &body).await;
-    let transfer = response.text("transaction");
     let record = "07".repeat(32);
-
-    let about = format!("payment={transfer}&check=travel-rule&record={record}");
-    let page = read(&format!("/compliance/clearances/new?{about}")).await;
-    assert!(!page.contains("data-transfer"), "only officers can stop a withdrawal");
-    let request = proposal(&page, "clearance");
-    let proposed = server.post(&officer, "/proposals", "clear", &request).await;
-    assert_eq!(proposed.status, 202, "{proposed:?}");
-
     let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
     let page = read(&format!("/compliance/standings/new?{about}")).await;
     let request = proposal(&page, "set-client-status");

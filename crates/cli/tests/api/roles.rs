@@ -201,6 +201,8 @@ fn needs_no_key(path: &str) -> bool {
     parts.iter().any(|part| path.contains(part) && !path.contains("/signers"))
         || path.ends_with("/recovery-codes")
         || path.ends_with("/unread-blocks")
+        || ["/api/v1/me/email", "/api/v1/contacts/{id}", "/api/v1/approvals/{proposal}/contact"]
+            .contains(&path)
 }
 
 #[tokio::test]

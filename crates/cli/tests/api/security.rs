@@ -33,7 +33,7 @@ async fn the_first_line_says_whether_withdrawals_work() {
     let (status, page) = read(&eve, "/security").await;
     assert_eq!(status, 200);
     assert!(page.contains("All withdrawals are stopped.") && page.contains("Offline"), "{page}");
-    for path in ["refusals", "freezes", "sign-ins", "drills"] {
+    for path in ["log", "log?stream=freezes&after=9", "sign-ins", "drills"] {
         let (status, page) = read(&eve, &format!("/security/{path}")).await;
         assert_eq!(status, 200, "{page}");
     }

@@ -76,7 +76,10 @@ async fn a_statement_comes_in_pages_of_json_or_csv() {
     let headers = [("authorization", bearer.as_str()), ("accept", "text/csv")];
     let csv = server.send("GET", &format!("/api/v1{rest}"), &headers, "").await;
     let text = csv.body.as_str().unwrap();
-    assert!(text.contains(&format!(",0,7,0,99999993,0,booking,'{REFERENCE},")), "{text}");
+    assert!(
+        text.contains(&format!(",0,0.00000007,0,0.99999993,0,booking,'{REFERENCE},")),
+        "{text}"
+    );
     for wrong in ["from=2026-2-1", "from=2026-02-02&to=2026-02-01", "limit=0", "day=1"] {
         server.get(&eve, &format!("{path}?{wrong}")).await.is_problem(400, "malformed");
     }

@@ -9,16 +9,14 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{ClientId, PersonId, clearance::About};
-use strongroom_job_worker::StepError;
 use strongroom_pages::{
     escape::Markup,
     format::{full_time, person},
     frame::Page,
-    open_payment,
 };
 use uuid::Uuid;
 
-use super::Officer;
+use super::{Officer, not_recorded, reviews::open_payment};
 use crate::cases::{Case, CaseEvent};
 
 #[derive(Template)]
@@ -135,18 +133,13 @@ pub(super) async fn add(
         // only the case's entry is missing.
         officer.with_cases(move |cases| cases.read(id)).await?;
         let stopped = officer.site.custody.review(about.clone()).await;
-        stopped.map_err(|error| match error {
-            StepError::Failed(reason) => Failure::Malformed(reason),
-            StepError::Unavailable(reason) | StepError::Corrupt(reason) => {
-                Failure::Unavailable(reason)
-            }
-        })?;
+        stopped.map_err(not_recorded)?;
     }
     officer.with_cases(move |cases| cases.add(id, what)).await?;
     Ok(Json(json!({})))
 }
 
-pub(super) fn payment(officer: &Officer, id: &str) -> Result<About, Failure> {
+fn payment(officer: &Officer, id: &str) -> Result<About, Failure> {
     let about = officer.site.custody.read(|state| open_payment(state, id));
     about.ok_or_else(|| Failure::NotFound { what: "open payment", id: id.to_owned() })
 }

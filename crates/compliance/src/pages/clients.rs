@@ -35,7 +35,7 @@ pub(super) struct FindQuery {
 pub(super) async fn find(officer: Officer, Query(query): Query<FindQuery>) -> Response {
     match query.client {
         Some(client) => Redirect::to(&format!("/clients/{client}")).into_response(),
-        None => officer.page("Clients", &FindClient, "Clients").into_response(),
+        None => officer.page("Clients", &FindClient, "Clients").narrow().into_response(),
     }
 }
 

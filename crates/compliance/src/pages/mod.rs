@@ -2,9 +2,12 @@
 //! messages and cases. A contact at another institution sees one question.
 
 mod ask;
+mod background;
 mod cases;
 mod clients;
+mod decision;
 mod messages;
+mod passkey;
 mod reviews;
 
 use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf, sync::Arc};
@@ -15,7 +18,7 @@ use axum::{
     http::{Method, Uri, request::Parts},
     middleware::{self, Next},
     response::{IntoResponse as _, Redirect, Response},
-    routing::get,
+    routing::{get, post},
 };
 use strongroom_api::{
     caller::{Caller, Credential},
@@ -26,11 +29,14 @@ use strongroom_api::{
     sign_in::Peer,
 };
 use strongroom_domain::{PersonId, Refusal, Rule, SubjectId, Timestamp, charter::Role};
+use strongroom_job_worker::StepError;
 use strongroom_pages::{
     assets,
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
+
+use background::ListEntries;
 
 use crate::{
     Custody,
@@ -44,8 +50,12 @@ const MAX_BODY_BYTES: usize = 64 * 1024;
 /// Where officers begin.
 const START: &str = "/reviews";
 
-const SECTIONS: &[(&str, &str)] =
-    &[("Reviews", START), ("Messages", "/messages"), ("Clients", "/clients"), ("Cases", "/cases")];
+const SECTIONS: &[(&str, &str)] = &[
+    ("To decide", START),
+    ("Messages", "/messages"),
+    ("Clients", "/clients"),
+    ("Cases", "/cases"),
+];
 
 /// What these pages need. Clones share it.
 #[derive(Clone)]
@@ -60,6 +70,7 @@ pub(crate) struct Site {
     pub(crate) server: Arc<str>,
     /// The institution, as contacts elsewhere know it.
     pub(crate) name: Arc<str>,
+    pub(crate) list_entries: Arc<ListEntries>,
 }
 
 impl FromRef<Site> for Entrance {
@@ -93,11 +104,21 @@ impl Site {
     }
 }
 
+/// Says why the custody server didn't record something.
+fn not_recorded(error: StepError) -> Failure {
+    match error {
+        StepError::Failed(reason) => Failure::Malformed(reason),
+        StepError::Unavailable(reason) | StepError::Corrupt(reason) => Failure::Unavailable(reason),
+    }
+}
+
 /// A compliance officer who opens a page.
 struct Officer {
     site: Site,
     person: PersonId,
     now: Timestamp,
+    /// Whether they have shown their passkey in the last minutes.
+    has_stepped_up: bool,
 }
 
 impl FromRequestParts<Site> for Officer {
@@ -118,7 +139,8 @@ impl FromRequestParts<Site> for Officer {
             let reason = "only people with the role compliance see these pages";
             return Err(Failure::from(Refusal::new(Rule::RoleMissing, reason)).into());
         }
-        Ok(Self { site: site.clone(), person: caller.person, now: caller.at })
+        let has_stepped_up = caller.stepped_up();
+        Ok(Self { site: site.clone(), person: caller.person, now: caller.at, has_stepped_up })
     }
 }
 
@@ -144,7 +166,14 @@ pub(crate) fn router(site: Site) -> Router {
     let (signing_in, _) = signing_in::<Site>().split_for_parts();
     Router::new()
         .route("/", get(|| async { Redirect::to(START) }))
-        .route(START, get(reviews::page).post(reviews::explain))
+        .route(START, get(reviews::page))
+        .route("/reviews/{payment}", get(decision::page).post(decision::decide))
+        .route("/reviews/{payment}/{proposal}", get(decision::page))
+        .route("/passkey", get(passkey::page))
+        // The pages' script uses the same routes as on the custody server.
+        .route("/api/v1/approvals/{proposal}", post(decision::pass_on_answer))
+        .route("/api/v1/approvals/{proposal}/cancel", post(decision::take_back))
+        .route("/api/v1/proposals", post(passkey::propose))
         .route("/records/{commitment}", get(reviews::record))
         .route("/records/{commitment}/file", get(reviews::file))
         .route("/messages", get(messages::page).post(messages::answer))

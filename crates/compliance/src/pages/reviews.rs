@@ -4,32 +4,33 @@
 
 use askama::Template;
 use axum::{
-    Json,
     extract::{Path, Query},
     http::header::{CONTENT_DISPOSITION, CONTENT_TYPE},
     response::IntoResponse,
 };
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
+    Address, Amount, Asset, ClientId, DepositId, Digest, Network, State, SubjectId, Timestamp,
+    TransferId,
     clearance::{About, Check},
+    labels::Labelled,
     subjects::Purpose,
 };
 use strongroom_pages::{
     escape::Markup,
-    format::{full_amount, full_time, short_address, short_id},
+    format::{copyable_id, full_time, list_amount, name, words},
     frame::Page,
 };
 use uuid::Uuid;
 
-use super::{Officer, START};
+use super::{Officer, START, Site};
 use crate::{
     for_officers,
     journal::{Noted, note},
     open_payments, people,
-    private::{Kind, Record},
+    private::{Kind, Record, StoreError},
     screening::topic_of,
 };
 
@@ -47,50 +48,86 @@ struct Reviews {
 }
 
 struct Line {
-    kind: &'static str,
-    /// Where the custody server shows it.
-    path: String,
-    id: String,
-    shown_id: String,
-    client: ClientId,
-    names: Vec<String>,
+    id: Uuid,
+    is_deposit: bool,
+    client: Markup,
     amount: Markup,
-    address: Markup,
-    /// The checks that officers must decide, with the commitment of the evidence.
-    checks: Vec<(Check, Option<Digest>)>,
+    checks: String,
 }
 
 /// A payment that waits for officers.
-struct WaitingPayment {
-    about: About,
-    client: ClientId,
-    amount: Markup,
-    address: Markup,
-    checks: Vec<(Check, Option<Digest>)>,
+#[derive(Clone)]
+pub(super) struct WaitingPayment {
+    pub(super) about: About,
+    pub(super) client: ClientId,
+    /// What the log calls the client. It may be empty.
+    label: String,
+    pub(super) amount: Amount,
+    pub(super) asset: Asset,
+    pub(super) network: Network,
+    /// A withdrawal's destination, or a deposit's senders. Empty if they are unknown.
+    pub(super) outside_addresses: Vec<Address>,
+    /// The checks that officers must decide, with the commitment of the evidence.
+    pub(super) checks: Vec<(Check, Option<Digest>)>,
 }
 
-fn waiting_payment(state: &State, about: About, now: Timestamp) -> Option<WaitingPayment> {
+impl WaitingPayment {
+    pub(super) const fn is_deposit(&self) -> bool {
+        matches!(self.about, About::Deposit(_))
+    }
+
+    /// The client's legal name, or else what the log calls them. The caller notes the reading. Blocks.
+    pub(super) fn client_name(&self, site: &Site) -> Result<Markup, StoreError> {
+        let (known_as, _) = people(&site.store, self.client.into())?;
+        let legal_name = known_as.iter().find_map(|person| person.names.first());
+        Ok(name(legal_name.unwrap_or(&self.label), &self.client.to_string()))
+    }
+}
+
+/// Finds an open transfer or a deposit that isn't credited.
+pub(super) fn open_payment(state: &State, id: &str) -> Option<About> {
+    let transfer = id.parse().ok().filter(|id| state.open_transfers.contains(id));
+    let deposit = id.parse().ok().filter(|id| state.checked_deposits.contains(id));
+    transfer.map(About::Transfer).or(deposit.map(About::Deposit))
+}
+
+/// `None` if the payment doesn't wait for officers.
+pub(super) fn waiting_payment(
+    state: &State,
+    about: About,
+    now: Timestamp,
+) -> Option<WaitingPayment> {
     let checks = for_officers(state, &about, now);
     if checks.is_empty() {
         return None;
     }
-    let tokens = state.tokens();
-    let (client, amount, asset, destination) = match &about {
+    let (client, amount, asset, network, outside_addresses) = match &about {
         About::Transfer(id) => {
             let request = state.transfers.get(id)?.request()?;
             let intent = &request.intent;
-            (request.client?, intent.amount, intent.asset, intent.destination.clone())
+            let destination = vec![intent.destination.clone()];
+            (request.client?, intent.amount, intent.asset, intent.network(), destination)
         }
         About::Deposit(id) => {
             let seen = state.deposits.get(id)?.seen()?;
             let client = state.accounts.get(&seen.account)?.claim().ok()?.client;
-            (client, seen.amount, seen.asset, seen.address.clone())
+            let senders = seen.senders.iter().flatten().cloned().collect();
+            (client, seen.amount, seen.asset, state.network_of(seen.wallet)?, senders)
         }
         About::Address { .. } => return None,
     };
-    let amount = full_amount(&tokens, amount, asset);
-    let address = short_address(destination.as_str());
-    Some(WaitingPayment { about, client, amount, address, checks })
+    let label = state.labels.of(Labelled::Client(client)).map(ToString::to_string);
+    let label = label.unwrap_or_default();
+    Some(WaitingPayment { about, client, label, amount, asset, network, outside_addresses, checks })
+}
+
+/// A check in the words of officers.
+pub(super) fn check_name(check: &Check) -> String {
+    match check {
+        Check::Lists => "Sanctions lists".to_owned(),
+        Check::Service(service) => format!("Screening: {service}"),
+        Check::TravelRule | Check::Ownership | Check::Observers(_) => words(&check.to_string()),
+    }
 }
 
 /// The last payment of the page before.
@@ -141,66 +178,30 @@ pub(super) async fn page(
     let lines = officer.site.run(move |site| {
         let clients = payments.iter().map(|payment| payment.client.into()).collect();
         site.note_names(reader, &clients)?;
-        let line = |payment: WaitingPayment| {
-            let (kind, path, id) = match &payment.about {
-                About::Transfer(id) => ("Withdrawal", format!("/withdrawals/{id}"), id.to_string()),
-                About::Deposit(id) => ("Deposit", "/deposits".to_owned(), id.to_string()),
-                About::Address { .. } => ("Address", "/".to_owned(), String::new()),
-            };
-            let (known_as, _) = people(&site.store, payment.client.into())?;
+        let tokens = site.custody.read(State::tokens);
+        let line = |payment: &WaitingPayment| {
+            let checks: Vec<_> =
+                payment.checks.iter().map(|(check, _)| check_name(check)).collect();
             Ok(Line {
-                kind,
-                path,
-                shown_id: short_id(&id),
-                id,
-                client: payment.client,
-                names: known_as.into_iter().flat_map(|person| person.names).take(1).collect(),
-                amount: payment.amount,
-                address: payment.address,
-                checks: payment.checks,
+                id: topic_of(&payment.about),
+                is_deposit: payment.is_deposit(),
+                client: payment.client_name(site)?,
+                amount: list_amount(&tokens, payment.amount, payment.asset),
+                checks: checks.join(", "),
             })
         };
-        payments.into_iter().map(line).collect::<Result<Vec<_>, _>>()
+        payments.iter().map(line).collect::<Result<Vec<_>, _>>()
     });
     let next = last.as_ref().and_then(link);
     let page = Reviews { lines: lines.await?, is_first: after.is_none(), next };
-    Ok(officer.page("Reviews", &page, "Reviews"))
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct Reason {
-    payment: String,
-    reason: String,
-}
-
-/// Stores an officer's reason to clear a payment or not. The others read it before they sign.
-pub(super) async fn explain(
-    officer: Officer,
-    Json(Reason { payment, reason }): Json<Reason>,
-) -> Result<Json<Value>, Problem> {
-    let about = super::cases::payment(&officer, &payment)?;
-    let now = officer.now;
-    if reason.trim().is_empty() {
-        return Err(Failure::Malformed("write a reason".to_owned()).into());
-    }
-    let topic = topic_of(&about);
-    let waiting = officer.site.custody.read(|state| waiting_payment(state, about, now));
-    let client = waiting.map(|waiting| waiting.client);
-    let decided = || Failure::NotFound { what: "payment that waits for officers", id: payment };
-    let client = client.ok_or_else(decided)?;
-    let reason = json!({ "reason": reason, "by": officer.person });
-    let stored = officer.site.run(move |site| {
-        let record = Record::json(client.into(), Purpose::TravelRule, Kind::Reason, now, &reason)?;
-        site.store.add_about(topic, client, &record, now)
-    });
-    Ok(Json(json!({ "to": format!("/records/{}", stored.await?) })))
+    Ok(officer.page("To decide", &page, "To decide"))
 }
 
 #[derive(Template)]
 #[template(path = "record.html")]
 struct Evidence {
     commitment: Digest,
+    shown_commitment: Markup,
     subject: SubjectId,
     purpose: Purpose,
     at: Markup,
@@ -210,12 +211,10 @@ struct Evidence {
     file: Option<String>,
     /// Whether it says who a client is.
     is_of_client: bool,
-    /// What waits because of it. Each has the payment's id first.
-    decisions: Vec<(Uuid, About, Check)>,
 }
 
 /// A record's content as text, with its JSON indented. Empty for a picture.
-fn readable(content: &[u8]) -> String {
+pub(super) fn readable(content: &[u8]) -> String {
     let lines = std::str::from_utf8(content).unwrap_or_default().split('\n').map(|line| {
         let value = serde_json::from_str::<Value>(line).ok();
         let pretty = value.and_then(|value| serde_json::to_string_pretty(&value).ok());
@@ -257,42 +256,23 @@ pub(super) async fn file(
 
 pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
     let (commitment, record) = read_and_note(&officer, &id).await?;
-    let now = officer.now;
     let subject = record.head.subject;
-    let topic_and_owner = officer.site.run(move |site| {
-        // If the subject is a client, both have the same id.
-        let client = site.store.client_of(subject)?;
-        Ok((site.store.topic_of(commitment)?, client == Some(ClientId(subject.0))))
-    });
-    let (topic, is_client) = topic_and_owner.await?;
-    // A reason counts for all checks of its payment.
-    let explained_payment = topic.filter(|_| record.head.kind == Kind::Reason);
-    let mut decisions = Vec::new();
-    officer.site.custody.read(|state| {
-        let payments =
-            open_payments(state, None).filter_map(|about| waiting_payment(state, about, now));
-        for WaitingPayment { about, checks, .. } in payments {
-            let is_explained = explained_payment == Some(topic_of(&about));
-            for (check, evidence) in checks {
-                if is_explained || evidence == Some(commitment) {
-                    decisions.push((topic_of(&about), about.clone(), check));
-                }
-            }
-        }
-    });
+    let client = officer.site.run(move |site| site.store.client_of(subject)).await?;
+    // If the subject is a client, both have the same id.
+    let is_client = client == Some(ClientId(subject.0));
     let content = readable(&record.content);
     let is_file = record.head.kind == Kind::Document || content.is_empty();
     let page = Evidence {
         commitment,
+        shown_commitment: copyable_id(&commitment.to_string()),
         subject,
         purpose: record.head.purpose,
         at: full_time(record.head.at),
         content,
         file: is_file.then(|| record.head.file.unwrap_or_else(|| "record".to_owned())),
         is_of_client: is_client && record.head.purpose == Purpose::Identity,
-        decisions,
     };
-    Ok(officer.page("Record", &page, "Reviews"))
+    Ok(officer.page("Record", &page, "Clients"))
 }
 
 #[cfg(test)]

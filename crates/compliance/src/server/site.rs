@@ -104,6 +104,7 @@ impl PagesConfig {
             folder: data.to_owned(),
             server: server.trim_end_matches('/').into(),
             name: name.into(),
+            list_entries: Arc::default(),
         })
     }
 }

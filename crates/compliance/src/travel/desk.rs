@@ -122,6 +122,12 @@ impl Desk<'_> {
         self.note((client, network, &address), &Message::Payee(payee))
     }
 
+    /// The legal name of whoever is behind an address that a client pays, if anybody has said so.
+    pub(crate) fn payee_name(&self, paid: Paid<'_>) -> Result<Option<String>, StoreError> {
+        let messages = messages_about(self.store, self.mailbox(paid), "")?;
+        Ok(payee(&messages).and_then(|(_, named)| named.person.names.first().cloned()))
+    }
+
     /// Returns the text that a client must sign with the address's key within a day.
     pub fn challenge(&self, paid: Paid<'_>) -> Result<String, StoreError> {
         let nonce = Uuid::new_v4();

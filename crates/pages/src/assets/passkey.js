@@ -41,9 +41,14 @@ export async function prove(options) {
   return told(got, { authenticatorData, clientDataJSON, signature, userHandle });
 }
 
+/// Compliance officers can have keys for both servers, and each key counts at one only.
+const forThisOrigin = (keys) => keys.filter((key) => key.origin === location.origin);
+
 /// The word of one of `keys` for a challenge: the key, and the evidence that the log keeps. Each of
-/// them has `key`, `credential` (both hex) and `rp_id`.
-export async function word(challenge, keys) {
+/// them has `key`, `credential` (both hex), `rp_id` and `origin`.
+export async function word(challenge, allKeys) {
+  const keys = forThisOrigin(allKeys);
+  if (!keys.length) throw new Error("You have no approval passkey for this site.");
   const got = await navigator.credentials.get({
     publicKey: {
       challenge,
@@ -74,7 +79,7 @@ export async function makeApprovalKey(name, existing) {
       user: { id: crypto.getRandomValues(new Uint8Array(32)), name, displayName: name },
       pubKeyCredParams: [{ type: "public-key", alg: -7 }],
       authenticatorSelection: { residentKey: "discouraged", userVerification: "required" },
-      excludeCredentials: existing.map((key) => ({ type: "public-key", id: bytes(key.credential) })),
+      excludeCredentials: forThisOrigin(existing).map((key) => ({ type: "public-key", id: bytes(key.credential) })),
       attestation: "none",
       timeout: 300000,
     },
@@ -91,4 +96,18 @@ export async function makeApprovalKey(name, existing) {
       origin: location.origin,
     },
   };
+}
+
+/// Makes the invitations to the custody server and to the compliance server, and the hash that the charter has for both.
+/// `api/src/access/invitation.rs` reads them.
+export async function makeInvitation() {
+  const utf8 = (text) => new TextEncoder().encode(text);
+  const sha256 = async (data) => hex(await crypto.subtle.digest("SHA-256", data));
+  const newSecret = () => hex(crypto.getRandomValues(new Uint8Array(32)));
+  const custody = newSecret();
+  const compliance = newSecret();
+  const custodyHash = await sha256(utf8(custody));
+  const complianceHash = await sha256(utf8(compliance));
+  const hash = await sha256(new Uint8Array([...utf8("strongroom/invitation/v1\0"), ...bytes(custodyHash + complianceHash)]));
+  return { custody: custody + complianceHash, compliance: compliance + custodyHash, hash };
 }

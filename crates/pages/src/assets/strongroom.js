@@ -1,6 +1,6 @@
-// What forms and buttons do, on all pages. It signs only the text that the page shows, and decides nothing.
+// What forms, buttons and lists do, on all pages. It signs only the text that the page shows, and decides nothing.
 
-import { explain, make, makeApprovalKey, prove, word } from "./passkey.js";
+import { explain, make, makeApprovalKey, makeInvitation, prove, word } from "./passkey.js";
 import { check } from "./receipt.js";
 import { Refused, act, ask, csv, me, plain, record } from "./server.js";
 import { checked } from "./statement.js";
@@ -8,11 +8,13 @@ import { checked } from "./statement.js";
 const $ = (selector) => document.querySelector(selector);
 const $$ = (selector) => Array.from(document.querySelectorAll(selector));
 
-/// Shows what happened, in the open dialog if there is one. Screen readers read it too.
+const result = $("#result");
+
+/// Shows what happened, at the form that was sent last. Screen readers read it too.
 function say(text, kind = "") {
-  const result = $("dialog[open] [role=status]") ?? $("#result");
   result.className = kind;
   result.textContent = text;
+  if (!result.checkVisibility()) $("main").append(result);
   if (text) result.scrollIntoView({ block: "nearest" });
   return result;
 }
@@ -27,22 +29,25 @@ function complain(error) {
   say("You are signed out, so nothing was done. ", "bad").append(link, ", then try again here.");
 }
 
-/// Runs `work` when a form is sent. A second press meanwhile does nothing.
-function on(form, words, work) {
-  form?.addEventListener("submit", async (event) => {
-    event.preventDefault();
-    if (form.ariaBusy === "true") return;
-    form.ariaBusy = "true";
-    say(words);
-    try {
-      await work(Object.fromEntries(new FormData(form, event.submitter)));
-    } catch (error) {
-      complain(error);
-    } finally {
-      form.ariaBusy = null;
-    }
-  });
+/// Runs `work` instead of sending the event's form. A second press meanwhile does nothing.
+async function submit(event, words, work) {
+  const form = event.target;
+  event.preventDefault();
+  if (form.ariaBusy === "true") return;
+  form.ariaBusy = "true";
+  if (form.popover) form.append(result);
+  else form.after(result);
+  say(words);
+  try {
+    await work(Object.fromEntries(new FormData(form, event.submitter)));
+  } catch (error) {
+    complain(error);
+  } finally {
+    form.ariaBusy = null;
+  }
 }
+
+const on = (form, words, work) => form?.addEventListener("submit", (event) => submit(event, words, work));
 
 /// Does what needs a fresh proof of who is there; asks for the proof where the server says so.
 async function surely(work) {
@@ -61,7 +66,7 @@ function signIn() {
   if (!$("#passkey")) return;
   // Where the person wanted to go. It must be a path: `//` and `/\` begin the address of another site.
   const [, to] = /^\?to=(\/(?![/\\]).*)$/.exec(location.search) ?? [];
-  if (to) $("#start").href = to;
+  if (to) $("#start").href = location.origin + to + location.hash;
   const go = () => location.assign($("#start").href);
   on($("#passkey"), "Waiting for your passkey …", async ({ name }) => {
     const { ceremony, passkey } = await ask("/api/v1/sign-in/passkey", { name });
@@ -116,6 +121,14 @@ function enrol() {
   });
 }
 
+/// Replaces the question and its buttons by what the page has for this answer, or for any answer.
+function showAnswered(answer) {
+  for (const part of $$("[data-unanswered]")) part.remove();
+  for (const part of $$(`[data-answered=""], [data-answered="${answer}"]`)) part.hidden = false;
+  $(".head:has([data-answered])")?.after(result);
+  $("[data-answered] .main")?.focus({ preventScroll: true });
+}
+
 function approval() {
   const facts = $$("[data-line]");
   for (const form of $$("form.answer")) {
@@ -128,6 +141,7 @@ function approval() {
       signed ??= await word(digest, JSON.parse(keys));
       const said = await record(`/api/v1/approvals/${proposal}`, { answer, ...signed }, key);
       for (const button of $$("form.answer button")) button.disabled = true;
+      showAnswered(answer);
       const done = answer === "approve" ? "You approved." : "You declined.";
       const then = said.quorum_reached ? " The quorum is reached." : said.rejected ? " It is rejected." : "";
       say(`${done}${then} It is entry ${said.position} of the log.`, "good");
@@ -147,8 +161,48 @@ function passkey() {
     $("#made").hidden = false;
     const proposal = { subject: { people: change } };
     if (proposes) await surely(() => record("/api/v1/proposals", proposal, once));
-    else $("#proposal").textContent = JSON.stringify(proposal, null, 2);
+    else $("#key-link").textContent = `${location.origin}/people/${person}?${new URLSearchParams({ key: JSON.stringify(key) })}`;
     say("The key is made. It approves nothing before a quorum has agreed to it.", "good");
+  });
+}
+
+/// Stores the name of a proposed person. If the server refuses it, the proposal is withdrawn, so the form can be sent again.
+async function nameInvited(proposal, contact) {
+  try {
+    await surely(() => act("POST", `/api/v1/approvals/${proposal}/contact`, contact));
+  } catch (error) {
+    if (error instanceof Refused && error.status < 500) await record(`/api/v1/approvals/${proposal}/cancel`, undefined, crypto.randomUUID());
+    throw error;
+  }
+}
+
+/// Proposes a new person, or a new invitation for the form's `data-person`. The server gets only the invitation's hash.
+function inviting() {
+  const form = $("#invite");
+  // After a lost answer, the next press sends the same proposal.
+  let attempt;
+  form?.addEventListener("input", () => (attempt = undefined));
+  on(form, "Sending …", async () => {
+    attempt ??= { id: crypto.randomUUID(), key: crypto.randomUUID(), ...(await makeInvitation()) };
+    const { id, key, hash: invitation, custody, compliance } = attempt;
+    const { person } = form.dataset;
+    const { name, email, roles, groups } = addFields({}, form);
+    const change = person ? { invite: { person, invitation } } : { enrol: { id, roles, groups, approval_keys: [], invitation } };
+    try {
+      const { proposal } = await surely(() => record("/api/v1/proposals", { subject: { people: change } }, key));
+      if (!person) await nameInvited(proposal, { name: name.trim(), email });
+    } catch (error) {
+      // The proposal was refused or withdrawn, so the next press needs a new one.
+      if (error instanceof Refused && error.status < 500) attempt = undefined;
+      throw error;
+    }
+    $("#invitation-link").textContent = `${location.origin}/enrol#${custody}`;
+    $("#compliance-invitation").textContent = compliance;
+    $("#for-compliance").hidden = !(roles?.includes("compliance") ?? "compliance" in form.dataset);
+    form.hidden = true;
+    $("#invited").hidden = false;
+    say("The invitation is proposed.", "good");
+    $("#invited").focus();
   });
 }
 
@@ -170,58 +224,82 @@ function credentials() {
   });
 }
 
-function requesting() {
-  const form = $("#request");
-  on(form, "Requesting …", async () => {
-    const { body, key } = form.dataset;
-    const { transaction } = await surely(() => record("/api/v1/transactions", JSON.parse(body), key));
-    location.assign(`/withdrawals/${transaction}`);
+/// The id of the name in a field with a `datalist`. Any other text stays as it is, because it may be an id.
+function chosen(field) {
+  const text = field.value.trim();
+  // A label can be another's id, or another's line in the list. It must not divert a freeze, or keep anybody from one.
+  if (/^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i.test(text)) return text;
+  const listed = [...field.list.options];
+  const exact = listed.filter(({ value }) => value === text);
+  const options = exact.length ? exact : listed.filter(({ dataset }) => dataset.name === text);
+  if (options.length > 1) throw new Error(`Several are called ${text}. Choose one from the list, or enter its ID.`);
+  return options[0]?.dataset.id ?? text;
+}
+
+/// `1.5` with 8 decimals becomes `150000000`. It never rounds, and refuses commas, which mean different things.
+function baseUnits(text, decimals) {
+  const [, whole, fraction = ""] = /^(\d+)(?:\.(\d+))?$/.exec(text.trim()) ?? [];
+  if (!whole || fraction.length > decimals) throw new Error(`Write the amount like 1250.5, with at most ${decimals} decimals.`);
+  return String(BigInt(whole + fraction.padEnd(decimals, "0")));
+}
+
+function fieldValue(field) {
+  if ("json" in field.dataset) return JSON.parse(field.value);
+  if ("decimals" in field.dataset) return baseUnits(field.value, Number(field.dataset.decimals));
+  return field.list ? chosen(field) : field.value;
+}
+
+/// Adds a form's fields to `body`. The name `a.b` is `b` in the object `a`, and `a[]` is an item of the list `a`.
+function addFields(body, form, submitter) {
+  for (const field of form.elements) {
+    if (!field.name || field.matches(":disabled")) continue;
+    const path = field.name.replace("[]", "").split(".");
+    const name = path.pop();
+    const parent = () => path.reduce((object, step) => (object[step] ??= {}), body);
+    const isList = field.name.endsWith("[]");
+    if (isList) parent()[name] ??= [];
+    const isUnchosen = field.matches("[type=radio], [type=checkbox]") ? !field.checked : field.matches("button") && field !== submitter;
+    if (isUnchosen || ("optional" in field.dataset && !field.value.trim())) continue;
+    if (isList) parent()[name].push(fieldValue(field));
+    else parent()[name] = fieldValue(field);
+  }
+  return body;
+}
+
+/// Replaces each `{name}` in a path by that value, and removes it from `values`.
+function fill(path, values) {
+  return path.replace(/\{(\w+)\}/g, (_, name) => {
+    const value = encodeURIComponent(values[name]);
+    delete values[name];
+    return value;
   });
 }
 
-function stopping() {
-  for (const form of $$("form.stop")) {
-    const key = crypto.randomUUID();
-    on(form, "Stopping it …", async ({ reason }) => {
-      await surely(() => record(`/api/v1/transactions/${form.dataset.transfer}/stop`, { reason }, key));
-      form.querySelector("button").disabled = true;
-      say("It is stopped. Its approvals can’t be used again.", "good");
+/// Sends forms to the API, or proposes them to a quorum. `docs/develop/add-a-page.md` describes their attributes.
+function sending() {
+  // A form keeps its idempotency key until somebody changes it, so pressing again after an error does nothing twice.
+  const keys = new WeakMap();
+  document.addEventListener("input", ({ target }) => keys.delete(target.form));
+  document.addEventListener("submit", (event) => {
+    const form = event.target;
+    if (!form.matches("[data-path], [data-kind]")) return;
+    submit(event, "Sending …", async () => {
+      const { kind, question, path, method = "POST", body, key, next, done } = form.dataset;
+      if (!keys.has(form)) keys.set(form, key ?? crypto.randomUUID());
+      const fields = addFields(JSON.parse(question ?? body ?? "{}"), form, event.submitter);
+      const route = kind ? "/api/v1/proposals" : fill(path, fields);
+      const request = kind ? { subject: { [kind]: fields } } : fields;
+      const headers = { "Idempotency-Key": keys.get(form) };
+      const answer = await surely(() => act(method, route, method === "DELETE" ? undefined : request, headers));
+      if (done) {
+        for (const button of form.querySelectorAll("button:not([type=button])")) button.disabled = !("repeatable" in form.dataset);
+        say(done, "good");
+        return;
+      }
+      const page = next ?? (kind ? "/approvals/{proposal}" : answer?.to);
+      location.assign(page ? fill(page, answer) : location.pathname + location.search);
     });
-  }
-}
-
-/// Forms whose data says what they propose to a quorum, beside their fields, or else where they are sent. It also says
-/// what has happened then.
-function pressing() {
-  for (const form of $$("form[data-done]")) {
-    const key = crypto.randomUUID();
-    on(form, "Sending …", async (fields) => {
-      const { kind, question, path, done } = form.dataset;
-      const proposal = () => ({ subject: { [kind]: { ...JSON.parse(question), ...fields } } });
-      await surely(() => (kind ? record("/api/v1/proposals", proposal(), key) : record(path, fields, key)));
-      form.querySelector("button").disabled = true;
-      say(done, "good");
-    });
-  }
-}
-
-/// Sends what a form says to its own path, on the compliance server's pages.
-function filing() {
-  for (const form of $$("form.file")) {
-    on(form, "Saving …", async (fields) => {
-      const said = await act("POST", form.dataset.path, fields);
-      location.assign(said.to ?? location.pathname);
-    });
-  }
-}
-
-function ending() {
-  for (const form of $$("form.end")) {
-    on(form, "Ending the session …", async () => {
-      await act("DELETE", `/api/v1/sessions/${form.dataset.session}`);
-      location.reload();
-    });
-  }
+  });
 }
 
 /// Takes the codes that a hand scanner types, until they are complete.
@@ -252,7 +330,7 @@ function wall() {
 
 /// Says that the log has newer entries than the page, which changes only when the person wants it.
 function newer() {
-  const place = $(".asof [role=status]");
+  const place = $(".foot [data-entry]");
   if (!place) return;
   const look = async () => {
     if (document.hidden || place.textContent) return;
@@ -269,6 +347,17 @@ function newer() {
   setInterval(look, 30000);
 }
 
+/// The id and the name of the only client or wallet that a field can mean. Its list has only the newest, so the server is
+/// asked about any other text. An id needs no reports, which may be behind in an emergency.
+async function freezable(field) {
+  const text = chosen(field);
+  if (/^[0-9a-f-]{36}$/i.test(text)) return { id: text, name: field.value };
+  if (!text) throw new Error(`Type the ${field.name}’s name. Nothing is frozen yet.`);
+  const { items } = await act("GET", `/api/v1/${field.name}s?${new URLSearchParams({ q: text, limit: 2 })}`);
+  if (items.length !== 1) throw new Error(`${items.length ? "More than one" : "No"} ${field.name} has “${text}” in its name. Nothing is frozen yet.`);
+  return { id: items[0][field.name], name: items[0].label ?? text };
+}
+
 /// The dialog in the frame. A button's data says what is chosen in it: `data-what="wallet" data-wallet="…"`.
 function freezing() {
   const dialog = $("#freeze");
@@ -282,8 +371,10 @@ function freezing() {
     button.addEventListener("click", () => {
       const { what = "everything", wallet = "", client = "" } = button.dataset;
       form.elements.what.value = what;
-      form.elements.wallet.value = wallet;
-      form.elements.client.value = client;
+      for (const [name, id] of Object.entries({ wallet, client })) {
+        const field = form.elements[name];
+        field.value = [...field.list.options].find((option) => option.dataset.id === id)?.value ?? id;
+      }
       press.hidden = false;
       renew();
       dialog.showModal();
@@ -292,24 +383,17 @@ function freezing() {
   }
   form.addEventListener("input", renew);
   dialog.querySelector("[data-close]").addEventListener("click", () => dialog.close());
-  on(form, "Freezing …", async ({ what, reason, ...ids }) => {
-    const scope = what === "everything" ? what : { [what]: ids[what].trim() };
+  on(form, "Freezing …", async ({ what, reason }) => {
+    const target = what === "everything" ? null : await freezable(form.elements[what]);
+    const scope = target ? { [what]: target.id } : what;
     const { covers, position } = await surely(() => record("/api/v1/freezes", { scope, reason }, key));
     press.hidden = true;
-    say(`Frozen: ${covers}. Log entry ${position}.`, "good");
+    say(`Frozen: ${target ? `${what} ${target.name}` : covers}. Log entry ${position}.`, "good");
   });
 }
 
-/// A line with one of the signs in the frame.
-function line(shape, kind, words) {
-  const [item, sign, use] = [document.createElement("li"), ...["svg", "use"].map((tag) => document.createElementNS("http://www.w3.org/2000/svg", tag))];
-  sign.setAttribute("class", `m ${kind}`);
-  sign.setAttribute("aria-hidden", "true");
-  use.setAttribute("href", `#${shape}`);
-  sign.append(use);
-  item.append(sign, words);
-  return item;
-}
+/// A line with the shape of a state.
+const line = (tone, words) => Object.assign(document.createElement("li"), { className: `state ${tone}`, textContent: words });
 
 /// What receipts prove, in words.
 function proven(entries) {
@@ -317,11 +401,11 @@ function proven(entries) {
   const names = witnesses.map((name) => name.replace(/^strongroom\/.*\/signer\/.*(?=.{8}$)/, "signer …")).join(", ");
   const who = `${witnesses.length} witness${witnesses.length === 1 ? "" : "es"}`;
   return [
-    line("done", "", entries.length === 1 ? `Entry ${position} is in the log, and was not altered.` : `${entries.length} entries are in the log, and were not altered.`),
+    line("paid", entries.length === 1 ? `Entry ${position} is in the log, and was not altered.` : `${entries.length} entries are in the log, and were not altered.`),
     enough
-      ? line("done", "", `${who} signed the log when it had ${size} entries: ${names}`)
-      : line("look", "warn", `Only ${who} could be verified here, which is not enough. ${unverified.length} more signed with ML-DSA-44.`),
-    line("look", "warn", "Not verified: the log’s second signature, made with ML-DSA-44. Browsers can’t do that yet. The program below can."),
+      ? line("paid", `${who} signed the log when it had ${size} entries: ${names}`)
+      : line("held", `Only ${who} could be verified here, which is not enough. ${unverified.length} more signed with ML-DSA-44.`),
+    line("held", "Not verified: the log’s second signature, made with ML-DSA-44. Browsers can’t do that yet. The program below can."),
   ];
 }
 
@@ -352,6 +436,77 @@ function verifying() {
   });
 }
 
+// A click anywhere in a line of a list opens what the line is about, unless somebody selects text.
+document.addEventListener("click", (event) => {
+  const link = event.target.closest(".list tbody tr")?.querySelector("th a");
+  if (!link || event.target.closest("a, button, input, select, label, summary") || String(getSelection())) return;
+  link.dispatchEvent(new MouseEvent("click", event));
+});
+
+// Copies the text of the element before the button, or what the button's data says.
+document.addEventListener("click", async ({ target }) => {
+  if (!target.matches(".copy")) return;
+  try {
+    await navigator.clipboard.writeText(target.dataset.copy ?? target.previousElementSibling.textContent);
+    target.textContent = "Copied";
+    setTimeout(() => (target.textContent = "Copy"), 1500);
+  } catch {
+    // Otherwise somebody would paste what the clipboard had before, perhaps another address.
+    target.textContent = "Not copied";
+  }
+});
+
+// Pages have times in UTC. Whoever points at one also reads it in their own time.
+for (const time of $$("time[title]")) {
+  time.title += `\n${new Date(time.dateTime).toLocaleString([], { dateStyle: "medium", timeStyle: "long" })}`;
+}
+
+// "/" goes to the search field.
+document.addEventListener("keydown", (event) => {
+  if (event.key !== "/" || event.target.closest("input, textarea, select") || !$("[type=search]")) return;
+  event.preventDefault();
+  $("[type=search]").focus();
+});
+
+// While somebody fills in a form, the server answers in the element that the form names. Without this, a button does it.
+for (const form of $$("form[data-live]")) {
+  const query = () => `?${new URLSearchParams(new FormData(form))}`;
+  let last = query(), timer;
+  const renew = async () => {
+    const sent = query();
+    const text = await fetch(sent).then((answer) => answer.text(), () => "");
+    // A late answer is about other values than the form has now.
+    if (sent !== query()) return;
+    const shown = document.getElementById(form.dataset.live);
+    const page = new DOMParser().parseFromString(text, "text/html");
+    const fresh = page.getElementById(form.dataset.live);
+    if (!fresh) {
+      shown.replaceChildren("The server didn’t answer this. Load the page again.");
+      return;
+    }
+    shown.replaceWith(fresh);
+    // Fields stay in place, so that nobody loses the focus or what they are typing.
+    for (const field of form.querySelectorAll("input[id]")) field.ariaInvalid = page.getElementById(field.id)?.ariaInvalid ?? null;
+    for (const part of form.querySelectorAll("[data-follows]")) {
+      const freshPart = page.getElementById(part.id);
+      if (part.isEqualNode(freshPart)) continue;
+      const chosen = freshPart.value;
+      part.replaceChildren(...freshPart.childNodes);
+      if (part.matches("select")) part.value = chosen;
+    }
+    last = query();
+  };
+  const changed = () => {
+    if (last === query()) return;
+    last = query();
+    // Nobody may send an answer that is about earlier values.
+    for (const button of document.getElementById(form.dataset.live).querySelectorAll("button")) button.disabled = true;
+    clearTimeout(timer);
+    timer = setTimeout(renew, 250);
+  };
+  for (const kind of ["input", "change"]) form.addEventListener(kind, changed);
+}
+
 for (const button of $$("[data-print]")) button.addEventListener("click", () => print());
 
 /// Downloads all pages of a report as one CSV file.
@@ -360,9 +515,11 @@ for (const link of $$("a[data-csv]")) {
     event.preventDefault();
     if (link.ariaBusy === "true") return;
     link.ariaBusy = "true";
+    link.parentElement.after(result);
     say("Downloading …");
     try {
-      const file = new Blob(await csv(link.href), { type: "text/csv" });
+      // Reading a text drops its byte order mark, without which Excel doesn't take it for UTF-8.
+      const file = new Blob(["\ufeff", ...(await csv(link.href))], { type: "text/csv" });
       const save = Object.assign(document.createElement("a"), { href: URL.createObjectURL(file), download: link.dataset.csv });
       save.click();
       setTimeout(() => URL.revokeObjectURL(save.href), 60000);
@@ -376,7 +533,7 @@ for (const link of $$("a[data-csv]")) {
 }
 
 // The server's clock counts, not this device's.
-const made = Date.parse($(".asof time")?.dateTime ?? new Date().toISOString()), opened = Date.now();
+const made = Date.parse($("footer time")?.dateTime ?? new Date().toISOString()), opened = Date.now();
 function left() {
   const now = made + Date.now() - opened;
   for (const time of $$("time[data-left]")) {
@@ -387,9 +544,8 @@ function left() {
   }
 }
 
-on($("#sign-out"), "Signing out …", async () => {
-  await act("DELETE", "/api/v1/session");
-  location.assign("/sign-in");
-});
-for (const start of [signIn, enrol, approval, passkey, credentials, requesting, stopping, freezing, pressing, ending, filing, scanning, wall, newer, verifying]) start();
+for (const start of [signIn, enrol, approval, passkey, inviting, credentials, sending, freezing, scanning, wall, newer, verifying]) start();
 if ($("time[data-left]")) setInterval(left, 1000);
+// A phone has no room for all tabs, so this scrolls to the current one.
+const currentTab = $(".places [aria-current]");
+if (currentTab) currentTab.closest("ul").scrollLeft = currentTab.offsetLeft - (innerWidth - currentTab.offsetWidth) / 2;

@@ -29,7 +29,8 @@ impl RuleKind for FeeCap {
     }
 
     fn text(&self, tokens: &Tokens) -> String {
-        format!("may offer its network at most {}", tokens.quantity(self.most, self.asset))
+        let Self { asset, most } = *self;
+        format!("may offer its network at most {} of {asset}", tokens.quantity(most, asset))
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -65,9 +66,34 @@ impl RuleParameters for FeeCap {
 #[cfg(test)]
 mod tests {
     use crate::{
-        Rule,
+        Amount, Network, Rule,
         policy::{world::*, *},
+        statement::policy_facts,
     };
+
+    #[test]
+    fn a_limit_for_another_network_has_another_sentence() {
+        let sentences = |network: Network| {
+            let asset = network.native_asset();
+            let units = Amount::new(10);
+            let steps = vec![Step { up_to: units, require: Vec::new(), delay_s: 0 }];
+            let most = VelocityLimit::Amount { asset, units };
+            let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
+            policy_facts(&policy([
+                fee_cap("fee", asset, 10),
+                rule("ceiling", ceiling(asset, 10)),
+                rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
+                rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, most }),
+                scoped("threshold", over, Demand::Forbid),
+            ]))
+        };
+        let on_ethereum = sentences(Network::ETHEREUM);
+        let on_arbitrum = sentences(Network::ARBITRUM);
+        for id in ["fee", "ceiling", "tiers", "velocity", "threshold"] {
+            let name = format!("rule {id}");
+            assert_ne!(on_ethereum[&name], on_arbitrum[&name]);
+        }
+    }
 
     #[test]
     fn fee_cap_must_apply_to_everything_that_passes() {

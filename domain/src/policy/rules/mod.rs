@@ -52,6 +52,8 @@ pub(crate) trait RuleKind {
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleAnswer>;
 
     /// Returns what approvers read before they sign the policy.
+    ///
+    /// It must name a limit's asset in full, because several networks have coins with the same symbol.
     fn text(&self, tokens: &Tokens) -> String;
 
     /// Checks the parameters when somebody proposes the policy.

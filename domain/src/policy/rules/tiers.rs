@@ -97,7 +97,8 @@ impl RuleKind for Tiers {
             format!("up to {limit} needs {}{waits}", describe(require, "nobody"))
         };
         let steps: Vec<_> = self.steps.iter().map(step).collect();
-        format!("{}; above that nothing", steps.join(", "))
+        let asset = self.only_asset().map(|asset| format!("; the steps are for {asset}"));
+        format!("{}; more is refused{}", steps.join(", "), asset.unwrap_or_default())
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {

@@ -188,7 +188,9 @@ impl RuleParameters for Velocity {
 impl VelocityLimit {
     pub(crate) fn text(self, tokens: &Tokens) -> String {
         match self {
-            Self::Amount { asset, units } => tokens.quantity(units, asset),
+            Self::Amount { asset, units } => {
+                format!("{} of {asset}", tokens.quantity(units, asset))
+            }
             Self::Value { minor_units } => format!("a value of {minor_units} minor units"),
             Self::Count { transfers } => format!("{transfers} transfers"),
         }
@@ -461,6 +463,16 @@ mod tests {
         assert_eq!(used(&limited, at(7_200)), [(ours, 0), (others.clone(), 0)]);
         limited.rules[4].scope.wallets = BTreeSet::from([other]);
         assert_eq!(used(&limited, at(60)), [(others, 7)]);
+    }
+
+    #[test]
+    fn a_client_is_listed_after_its_transfer_is_over() {
+        let mut world = World::new();
+        let request = world.earlier_request(20, at(0), 50, None);
+        world.usage.count(request.clone());
+        world.usage.settle(request.transfer);
+        assert!(world.usage.groups().contains(&CountedFor::Client(request.client)));
+        assert!(world.usage.lists_all_groups());
     }
 
     #[test]

@@ -49,9 +49,10 @@ impl RuleKind for WalletCeiling {
             format!("; below {}, a quorum is asked to refill it from there", quantity(self.low))
         };
         format!(
-            "its wallet holds at most {}; above that, all but {} goes to wallet {}, and nobody \
-             approves it{refill}",
+            "its wallet holds at most {} of {}; above that, all but {} goes to wallet {}, and \
+             nobody approves it{refill}",
             quantity(self.most),
+            self.asset,
             quantity(self.keep),
             self.colder
         )

@@ -2,7 +2,7 @@
 //! whose false texts aren't signed or don't count.
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
-use serde_json::Value;
+use serde_json::{Value, json};
 use strongroom_tests::browser::{Browser, Key, TamperingProxy, Window};
 use strongroom_tests::journey::text;
 use strongroom_tests::logged::events;
@@ -33,6 +33,9 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
     browser.forget_cookies();
     house.sign_in(&browser, "ada");
     assert_fits(&browser);
+    browser.tab_to("a[href='/approvals']");
+    browser.press(Key::Enter);
+    browser.await_path("/approvals");
     let link = format!("a[href='/approvals/{proposal}']");
     browser.tab_to(&link);
     browser.press(Key::Enter);
@@ -62,16 +65,19 @@ fn a_withdrawal_is_approved_with_a_passkey_and_paid() {
 fn reads(browser: &Browser, destination: &str) {
     let amount = browser.find(".amount").unwrap().text();
     assert!(amount.starts_with("0.5") && amount.contains("ETH"), "{amount}");
-    let address = browser.look("return document.querySelector('dd.address').textContent");
+    let address = browser.look("return document.querySelector('dd .address').textContent");
     assert_eq!(address, destination);
     let page = browser.look("return document.querySelector('main').innerText");
     let page = page.as_str().unwrap();
     for part in ["outside-", "ethereum-dev", "Fee at most", "Unusual", "1 of 2 agreed."] {
         assert!(page.to_lowercase().contains(&part.to_lowercase()), "no {part:?} in:\n{page}");
     }
-    // The text is visible without a click when the button is pressed.
-    let pre = browser.find("form.answer[data-answer='approve'] pre").unwrap();
-    assert!(pre.is_shown() && pre.text().contains(destination));
+    // The exact text is one tap away.
+    let pre = "form.answer[data-answer='approve'] pre";
+    assert!(!browser.find(pre).unwrap().is_shown());
+    browser.tab_to("form.answer summary");
+    browser.press(Key::Enter);
+    browser.await_text(pre, destination);
 }
 
 /// Checks the authenticator's answer in the log: its challenge must be the statement's hash.
@@ -141,12 +147,15 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
         assert_eq!(used(), before, "{why}");
     }
 
+    refuses_false_facts(&browser, &proxy, &page);
+    assert_eq!(used(), before);
+
     // If the server changes the text everywhere, the passkey signs the false text, but the log
     // doesn't accept the signature.
     proxy.change(&[in_text, above, hash]);
     press();
     browser.await_text("#result.bad", "did not sign");
-    assert_eq!(used(), before + 1);
+    assert_eq!(used(), before + authenticator.counter_step());
     desk.wait_for(&transfer, &["awaiting-approval"]);
 
     // A passkey that can't verify its user signs nothing.
@@ -156,19 +165,74 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     browser.await_text("#result.bad", "The passkey was not used");
     authenticator.knows_its_person(true);
 
-    // Also before declining, the page shows the text that will be signed.
-    browser.goto(&page);
-    browser.tab_to("#otherwise > summary");
-    browser.press(Key::Enter);
-    let no = browser.await_shown("form.answer[data-answer='decline'] pre").text();
-    assert!(no.contains("DECLINE the following."), "{no}");
-    browser.tab_to("form.answer[data-answer='decline'] button");
-    browser.press(Key::Enter);
-    browser.await_text("#result.good", "You declined.");
+    declines(&browser, &page);
     let story = desk.initiator().get(&format!("/transactions/{transfer}")).ok();
     let answers = story["proposal"]["answers"].as_array().unwrap();
     assert!(answers.iter().any(|answer| answer["answer"] == "decline"), "{story}");
+    let after_declining = used();
+    refuses_a_hidden_text(&house, &browser, &proxy);
+    assert_eq!(used(), after_declining);
     // Chromium logs each response with an error status, also that to the false signature.
     browser.close(&[ONE_ALGORITHM, "422"]);
     house.close();
+}
+
+/// Declines with the keyboard alone, after reading the text that will be signed.
+fn declines(browser: &Browser, page: &str) {
+    browser.goto(page);
+    for control in ["a[href='#decline']", "#decline summary"] {
+        browser.tab_to(control);
+        browser.press(Key::Enter);
+    }
+    let statement = browser.await_shown("form.answer[data-answer='decline'] pre").text();
+    assert!(statement.contains("DECLINE the following."), "{statement}");
+    browser.tab_to("form.answer[data-answer='decline'] button");
+    browser.press(Key::Enter);
+    browser.await_text("#result.good", "You declined.");
+    browser.await_text("h1", "You declined");
+}
+
+/// A payment's text is folded, so each of its facts must be on the page: visible, once, and unchanged.
+fn refuses_false_facts(browser: &Browser, proxy: &TamperingProxy, page: &str) {
+    let differs = "what stands above the text is not what the text says";
+    for (original, altered, why) in [
+        // A fact is hidden, or only there for screen readers.
+        ("<p class=\"amount\"", "<p hidden", "show the line “PAY”"),
+        ("<span class=\"address\"", "<span class=\"said\"", "show the line “To”"),
+        ("<div class=\"notice held\"", "<div hidden", "show the line “UNUSUAL”"),
+        ("<dl class=\"facts\"", "<dl class=\"said\"", "show the line “To”"),
+        // A fact is missing.
+        ("<li><b data-line", "<li><b data-lost", "show the line “UNUSUAL”"),
+        ("<dd><b data-line", "<dd><b data-lost", "show the line “Known as”"),
+        ("<dd data-line", "<dd data-lost", "show the line “On”"),
+        // A fact is there twice.
+        ("<b data-repeats=", "<b data-line=", "“Known as” of the text twice"),
+        ("<h2 id=\"what\" class=\"said\"", "<h2 data-line=\"5\"", "“PAY” of the text twice"),
+        // A fact, its title or its repetition in the page's first line is changed.
+        ("data-line=\"5\">0.5", "data-line=\"5\">0.1", differs),
+        (">nothing was ever paid", ">a lot was always paid", differs),
+        ("<dt>Fee at most", "<dt>Pays", differs),
+        ("data-repeats=\"7\">outside", "data-repeats=\"7\">insider", differs),
+    ] {
+        // The proxy needs a replacement of the same length.
+        let width = original.len();
+        let padded = format!("{altered:width$}");
+        proxy.change(&[(original, padded.as_str())]);
+        browser.goto(page);
+        browser.click_on("Approve with passkey");
+        browser.await_text("#result.bad", why);
+    }
+}
+
+/// The text of any other proposal must be visible as a whole.
+fn refuses_a_hidden_text(house: &House, browser: &Browser, proxy: &TamperingProxy) {
+    let desk = &house.strongroom.desk;
+    let order = json!({ "scope": "everything", "reason": "a drill" });
+    let freeze = desk.client(&desk.institution.officer).post("/freezes", &order).ok();
+    let subject = json!({ "subject": { "unfreeze": { "freeze": text(&freeze, "freeze") } } });
+    let proposal = text(&desk.initiator().post("/proposals", &subject).ok(), "proposal");
+    proxy.change(&[("\"sheet\" open>", "\"sheet\"     >")]);
+    browser.goto(&house.at(&format!("/approvals/{proposal}")));
+    browser.click_on("Approve with passkey");
+    browser.await_text("#result.bad", "show the text");
 }

@@ -45,6 +45,7 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     reads(&house, &browser, &[(control, "1 exception"), ("/compliance", "exceptions since")]);
     browser.tab_to(&format!("a.button[href='{control}']"));
     browser.press(Key::Enter);
+    browser.await_path(control);
     browser.await_text("main", &transfer);
     reads(&house, &browser, &[("/compliance/report", "The controls found")]);
     browser.await_text("main", &transfer);
@@ -69,7 +70,9 @@ fn verifies(house: &House, browser: &Browser, transfer: &str, last: u64) {
     assert!(result.contains("Not verified: the log’s second signature"), "{result}");
     assert_fits(browser);
 
-    browser.tab_to(&format!("#proof a.e[href='/receipts/{last}']"));
+    browser.tab_to("#proof summary");
+    browser.press(Key::Enter);
+    browser.tab_to(&format!("#proof a.entry[href='/receipts/{last}']"));
     browser.press(Key::Enter);
     browser.await_text("h1", &format!("Log entry {last}"));
     verify();

@@ -20,7 +20,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
         ("/", "client"),
         ("/withdrawals", "No withdrawals are in progress."),
         ("/deposits", "deposit"),
-        ("/clients", "Clients"),
+        ("/clients", "1 client"),
         ("/wallets", "Wallets"),
         (wallet.as_str(), "wallet"),
         ("/withdrawals?state=refused", "No withdrawals are in progress."),
@@ -41,7 +41,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     );
     browser.goto(&house.at(&form));
     assert_fits(&browser);
-    let address = browser.look("return document.querySelector('dd.address').textContent");
+    let address = browser.look("return document.querySelector('#answer .address').textContent");
     assert_eq!(address, payment.destination.as_str());
     let request = || {
         browser.tab_to("#request button");
@@ -58,17 +58,17 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     browser.await_text("h1", "1 withdrawal is in progress.");
 
     // The page says that the log has new entries, and doesn't change by itself.
-    let shown = browser.look("return document.querySelector('.asof [role=status]').dataset.entry");
+    let shown = browser.look("return document.querySelector('.foot [data-entry]').dataset.entry");
     let shown: u64 = shown.as_str().unwrap().parse().unwrap();
     let desk = &house.strongroom.desk;
     desk.label_client(&payment.custody, "Aurora Capital");
     let is_newer = |newest: &Value| newest["size"].as_u64() > Some(shown);
     desk.initiator().wait("/log/checkpoint", TIMEOUT, is_newer);
     browser.look("document.dispatchEvent(new Event('visibilitychange'))");
-    browser.await_text(".asof", "new log entr");
+    browser.await_text("footer.foot", "new log entr");
 
     browser.goto(&requested);
-    browser.tab_to("form.press button");
+    browser.tab_to("form[data-path$='/cancel'] button");
     browser.press(Key::Enter);
     browser.await_text("#result.good", "Cancelled.");
     browser.goto(&house.at("/withdrawals"));

@@ -1,17 +1,21 @@
-//! Every page, for somebody who may open all of them, with labels that try to be markup.
+//! Every page, for somebody who may open all of them, with labels that try to be markup, many clients, long names
+//! and long amounts. With `STRONGROOM_PICTURES=FOLDER` the test saves a picture of each page there.
+
+use std::path::PathBuf;
 
 use serde_json::json;
 use strongroom_tests::browser::{Browser, Key, Window};
 use strongroom_tests::journey::{Payment, TIMEOUT};
 
 use super::approving::ONE_ALGORITHM;
-use super::house::{House, NETWORK, assert_fits};
+use super::house::{House, NETWORK, ODD_AMOUNT, sideways_scrolling};
 
 #[test]
 fn every_page_is_accessible_and_shows_labels_as_text() {
     let house = House::found();
     let desk = &house.strongroom.desk;
-    let payment = house.payment();
+    let payment = Payment { amount: ODD_AMOUNT, ..house.payment() };
+    house.add_many_clients();
     let custody = &payment.custody;
     let label = |begin: &str| {
         let markup = format!("{begin} <script>document.title = 'owned'</script> & \"שלום\" '");
@@ -41,9 +45,16 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
 
     let example = |path: &str| match path {
         "/withdrawals/{id}" => format!("/withdrawals/{transfer}"),
+        "/deposits/{id}" => {
+            let deposits =
+                desk.initiator().get(&format!("/deposits?account={}", custody.account)).ok();
+            format!("/deposits/{}", deposits["items"][0]["deposit"].as_str().unwrap())
+        }
         "/clients/{id}" => format!("/clients/{}", desk.client_id(custody)),
+        "/clients/{id}/statement" => format!("/clients/{}/statement", desk.client_id(custody)),
         "/wallets/{id}" => format!("/wallets/{}", custody.wallet),
         "/approvals/{proposal}" => format!("/approvals/{proposal}"),
+        "/people/{id}" => format!("/people/{person}"),
         "/compliance/controls/{id}" => "/compliance/controls/payments-are-cleared".to_owned(),
         "/receipts/{position}" => "/receipts/1".to_owned(),
         _ => {
@@ -51,21 +62,50 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
             path.to_owned()
         }
     };
-    for window in [Window::DESK, Window::PHONE] {
+    let mut findings = Vec::new();
+    for (device, window) in [("desktop", Window::DESK), ("phone", Window::PHONE)] {
         browser.resize(window);
         for path in strongroom_pages::paths() {
             browser.goto(&house.at(&example(path)));
-            browser.await_shown("h1");
-            assert_fits(&browser);
-            browser.assert_accessible();
-            assert_eq!(browser.look("return document.title.includes('owned')"), false, "{path}");
+            findings.extend(examine(&browser, path, device));
         }
         browser.goto(&house.at("/"));
         browser.tab_to("button[data-open='freeze']");
         browser.press(Key::Enter);
         browser.await_shown("#freeze");
-        browser.assert_accessible();
+        findings.extend(examine(&browser, "/freeze-dialog", device));
     }
+    findings.extend(browser.unexpected_messages(&[ONE_ALGORITHM]));
+    assert!(findings.is_empty(), "{} findings:\n{}", findings.len(), findings.join("\n"));
     browser.close(&[ONE_ALGORITHM]);
     house.close();
+}
+
+/// Returns everything that is wrong with the page that is shown.
+fn examine(browser: &Browser, path: &str, device: &str) -> Vec<String> {
+    save_picture(browser, path, device);
+    let mut faults = browser.accessibility_faults();
+    faults.extend(sideways_scrolling(browser));
+    if !browser.find("h1").is_some_and(|heading| heading.is_shown()) {
+        faults.push("It shows no h1.".to_owned());
+    }
+    if browser.look("return document.title.includes('owned')") == true {
+        faults.push("A label ran as a script.".to_owned());
+    }
+    let findings: Vec<_> =
+        faults.iter().map(|fault| format!("{path} ({device}): {fault}")).collect();
+    // The output has them also if a later step panics.
+    for finding in &findings {
+        println!("{finding}");
+    }
+    findings
+}
+
+/// Saves `/clients/{id}` as `clients-id-phone.png`, if pictures are wanted.
+fn save_picture(browser: &Browser, path: &str, device: &str) {
+    let Some(folder) = std::env::var_os("STRONGROOM_PICTURES").map(PathBuf::from) else { return };
+    let name = if path == "/" { "overview" } else { path.trim_start_matches('/') };
+    let file = format!("{name}-{device}.png").replace('/', "-").replace(['{', '}'], "");
+    std::fs::create_dir_all(&folder).unwrap();
+    std::fs::write(folder.join(file), browser.picture_of_whole_page()).unwrap();
 }

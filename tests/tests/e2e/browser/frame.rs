@@ -1,5 +1,6 @@
 //! What all pages have in common: headers, layout and keyboard use. Nobody is signed in.
 
+use strongroom_pages::{assets, format::copyable_address};
 use strongroom_tests::browser::{Browser, Key, Window};
 
 use super::house::{House, assert_fits};
@@ -26,6 +27,9 @@ fn pages_fit_a_phone_and_load_nothing_external() {
             browser.goto(&house.at(path));
             browser.await_path("/sign-in");
         }
+        links_survive_signing_in(&house, &browser);
+        addresses_are_copied_bare(&browser);
+        browser.goto(&house.at("/sign-in"));
         browser.tab_to("#name");
         browser.type_text("nobody");
         browser.press(Key::Enter);
@@ -44,6 +48,40 @@ fn pages_fit_a_phone_and_load_nothing_external() {
     house.close();
 }
 
+/// The script goes to where `#start` leads, after the person has signed in.
+fn links_survive_signing_in(house: &House, browser: &Browser) {
+    let page = "/deposits?state=checking&q=a%26b#main";
+    for (opened, next) in [
+        (page, page),
+        ("/sign-in?to=//example.com", "/"),
+        ("/sign-in?to=/\\example.com", "/"),
+        ("/sign-in?to=https://example.com", "/"),
+        ("/sign-in?to=javascript:alert(1)", "/"),
+    ] {
+        browser.goto(&house.at(opened));
+        browser.await_path("/sign-in");
+        assert_eq!(browser.look("return document.querySelector('#start').href"), house.at(next));
+    }
+}
+
+/// Puts an address into the page, where it needs several lines, and copies it by selecting it and with its button.
+fn addresses_are_copied_bare(browser: &Browser) {
+    let address = "bc1p5d7rjq7g6rdk2yhzks9smlaqtedr4dekq08ge8ztwac72sfr9rusxg3297";
+    let markup = serde_json::json!(copyable_address(address).0);
+    let copied = browser.look(&format!(
+        "const box = document.querySelector('main').appendChild(document.createElement('p'));
+         box.innerHTML = {markup};
+         box.style.width = '10rem';
+         getSelection().selectAllChildren(box.querySelector('.address'));
+         const copied = [String(getSelection())];
+         navigator.clipboard.writeText = async (text) => copied.push(text);
+         box.querySelector('.copy').click();
+         box.remove();
+         return copied;"
+    ));
+    assert_eq!(copied, serde_json::json!([address, address]));
+}
+
 fn headers(house: &House) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let http = reqwest::Client::builder()
@@ -51,6 +89,7 @@ fn headers(house: &House) {
         .redirect(reqwest::redirect::Policy::none())
         .build()
         .unwrap();
+    let files = ["strongroom.js", "strongroom.css", "icon.svg"].map(assets::path);
     for (path, status) in [
         ("/", 303),
         ("/sign-in", 200),
@@ -61,16 +100,18 @@ fn headers(house: &House) {
         ("/wallets", 303),
         ("/security", 303),
         ("/passkey", 303),
-        ("/static/strongroom.js", 200),
-        ("/static/strongroom.css", 200),
-        ("/static/icon.svg", 200),
+        (files[0].as_str(), 200),
+        (files[1].as_str(), 200),
+        (files[2].as_str(), 200),
         ("/static/nothing", 404),
     ] {
         let answer = runtime.block_on(http.get(house.at(path)).send()).unwrap();
         assert_eq!(answer.status(), status, "{path}");
         let header = |name: &str| answer.headers().get(name).map(|value| value.to_str().unwrap());
         assert_eq!(header("content-security-policy"), Some(POLICY), "{path}");
-        assert_eq!(header("cache-control"), Some("no-store"), "{path}");
+        let is_file = files.iter().any(|file| file == path);
+        let caching = if is_file { "max-age=86400, immutable" } else { "no-store" };
+        assert_eq!(header("cache-control"), Some(caching), "{path}");
         assert_eq!(header("x-content-type-options"), Some("nosniff"), "{path}");
         assert_eq!(header("referrer-policy"), Some("no-referrer"), "{path}");
         assert_eq!(header("x-frame-options"), Some("DENY"), "{path}");

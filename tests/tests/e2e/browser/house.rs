@@ -1,12 +1,15 @@
 //! A deployment, and the steps after which its people can use a browser.
 
-use strongroom_domain::Network;
+use strongroom_domain::{Network, key::Protocol};
 use strongroom_tests::browser::{Browser, Key};
 use strongroom_tests::deployment::{Deployment, Networks, Person};
-use strongroom_tests::journey::{Payment, amounts};
+use strongroom_tests::journey::{FINAL, Payment, TIMEOUT, amounts};
 
 /// The network of all payments.
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
+
+/// In wei. It needs all 18 decimals.
+pub(super) const ODD_AMOUNT: u128 = 512_345_678_901_234_567;
 
 /// Lives in a temporary folder.
 pub(super) struct House {
@@ -80,6 +83,34 @@ impl House {
         Payment { custody, destination, amount: amount / 4, fee_cap }
     }
 
+    /// Adds 35 clients to that of [`Self::payment`]. They have names of 40 characters, and balances with 18 decimals.
+    pub(super) fn add_many_clients(&self) {
+        let Deployment { desk, networks, .. } = &self.strongroom;
+        let places =
+            ["Aurora", "Zürcher", "Nordatlantische", "São Paulo", "Harbour", "Øresund", "Kyoto"];
+        let trades =
+            ["Pensionskasse", "Capital", "Vermögensverwaltung", "Exchange", "Müller & Söhne"];
+        let names = places.iter().flat_map(|place| trades.map(|trade| format!("{place} {trade}")));
+        // With a key in shares, each client has an address of their own.
+        let first = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+        desk.label_wallet(&first, "Omnibus wallet for institutional clients");
+        let mut accounts = Vec::new();
+        for (number, name) in (0_u128..).zip(names) {
+            let custody = if number == 0 { first.clone() } else { desk.neighbour(&first) };
+            let long_name = format!("{name} Beteiligungsgesellschaften International");
+            desk.label_client(&custody, &format!("{long_name:.39}."));
+            let wei = ODD_AMOUNT + number * 10_u128.pow(19);
+            networks.ethereum.transfer(0, &custody.address, wei);
+            accounts.push(custody.account);
+        }
+        // All deposits are confirmed by the same blocks, which saves time.
+        networks.mine(NETWORK, FINAL);
+        for account in accounts {
+            let path = format!("/accounts/{account}");
+            desk.initiator().wait(&path, TIMEOUT, |answer| answer["account"]["available"] != "0");
+        }
+    }
+
     pub(super) fn close(mut self) {
         super::super::spine::the_audit_agrees(&self.strongroom);
         self.strongroom.stop();
@@ -88,7 +119,18 @@ impl House {
 
 /// Checks that the page isn't wider than its window.
 pub(super) fn assert_fits(browser: &Browser) {
-    let wide = browser
-        .look("const page = document.documentElement; return [page.scrollWidth, page.clientWidth]");
-    assert_eq!(wide[0], wide[1], "{} scrolls sideways", browser.url());
+    assert_eq!(sideways_scrolling(browser), None, "at {}", browser.url());
+}
+
+/// Says how wide the page is and which elements stick out, if it is wider than its window.
+pub(super) fn sideways_scrolling(browser: &Browser) -> Option<String> {
+    let script = "
+        const { scrollWidth, clientWidth } = document.documentElement;
+        if (scrollWidth === clientWidth) return null;
+        const sticksOut = (element) => element.getBoundingClientRect().right > clientWidth + 0.5;
+        const outermost = [...document.body.querySelectorAll('*')]
+            .filter((element) => sticksOut(element) && !sticksOut(element.parentElement));
+        const shown = outermost.slice(0, 5).map((element) => element.outerHTML.slice(0, 120));
+        return `It scrolls sideways (${scrollWidth} px in ${clientWidth}): ${shown.join(' ')}`;";
+    browser.look(script).as_str().map(str::to_owned)
 }

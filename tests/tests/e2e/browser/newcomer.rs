@@ -1,13 +1,25 @@
 //! People who have only the links of the quick start. One approves a withdrawal in a hurry, while
 //! the session ends, with two tabs and the back button.
 
+use serde_json::json;
 use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::FINAL;
+use strongroom_tests::journey::{FINAL, text};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, NETWORK, assert_fits};
 
 const APPROVE: &str = "form.answer[data-answer='approve'] button";
+
+fn others_agree_to_the_newcomers_proposal(house: &House) {
+    let desk = &house.strongroom.desk;
+    let newcomer = desk.client(&desk.institution.approvers[2]);
+    let order = json!({ "scope": "everything", "reason": "a trial" });
+    let freeze =
+        text(&desk.client(&desk.institution.officer).post("/freezes", &order).ok(), "freeze");
+    newcomer.post("/proposals", &json!({ "subject": { "unfreeze": { "freeze": freeze } } })).ok();
+    house.strongroom.attend().unwrap();
+    assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["items"], json!([]));
+}
 
 #[test]
 fn a_newcomer_approves_once_whatever_happens_to_the_page() {
@@ -26,7 +38,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     browser.create_approval_key();
     browser.goto(&house.at("/"));
     browser.await_text("section[aria-labelledby='limits']", "client-a-day");
-    browser.await_shown("figure.chart");
+    browser.await_shown("svg.chart");
     assert_fits(&browser);
     // Without the others, the key can't approve yet.
     browser.goto(&house.at(&page));
@@ -80,6 +92,7 @@ fn a_newcomer_approves_once_whatever_happens_to_the_page() {
     }
     let paid = house.strongroom.desk.wait_for(&newcomers.transfer, &["confirmed"]);
     assert_eq!(paid["proposal"]["answers"].as_array().unwrap().len(), 2, "{paid}");
+    others_agree_to_the_newcomers_proposal(&house);
     // The server refused the request without a session, and the second answer.
     browser.close(&[ONE_ALGORITHM, "401", "422"]);
     looks_around(&house, &newcomers.viewer);
@@ -117,7 +130,7 @@ fn looks_around(house: &House, link: &str) {
 /// The person signs in with a recovery code on another device, which creates a new passkey.
 fn has_lost_the_device(house: &House, name: &str, code: &str) {
     let browser = Browser::open(Window::PHONE);
-    let _authenticator = browser.authenticator();
+    let authenticator = browser.authenticator();
     browser.goto(&house.at("/sign-in"));
     browser.tab_to("details:has(form#recovery) > summary");
     browser.press(Key::Enter);
@@ -128,7 +141,10 @@ fn has_lost_the_device(house: &House, name: &str, code: &str) {
     browser.press(Key::Enter);
     browser.await_path("/");
     assert_fits(&browser);
-    browser.forget_cookies();
-    house.sign_in(&browser, name);
+    // The person has two passkeys now.
+    if authenticator.chooses_among_passkeys() {
+        browser.forget_cookies();
+        house.sign_in(&browser, name);
+    }
     browser.close(&[]);
 }

@@ -28,10 +28,10 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     house.enrol(&browser, &secret, "olga");
     browser.goto(&house.at("/queue"));
     assert_fits(&browser);
-    browser.await_text(".rows time", "min left");
-    let shown = browser.look("return document.querySelector('.rows .address').textContent");
+    browser.await_text("main .sheet time", "min left");
+    let shown = browser.look("return document.querySelector('main .address').textContent");
     assert_eq!(shown, payment.destination.as_str());
-    let form = format!("form.stop[data-transfer='{transfer}']");
+    let form = format!("form[data-transfer='{transfer}']");
     browser.tab_to(&format!("{form} input"));
     browser.type_text("the client did not ask for this");
     browser.press(Key::Enter);
@@ -54,7 +54,7 @@ fn an_officer_stops_a_withdrawal_and_freezes_everything() {
     assert_eq!(refused.refused(), "frozen");
     browser.goto(&house.at("/queue"));
     assert_fits(&browser);
-    browser.await_text(".alarm", "keys were seen on the street");
+    browser.await_text("main .notice.stopped", "keys were seen on the street");
     assert!(!authenticator.passkeys().is_empty());
     browser.close(&[]);
     house.close();

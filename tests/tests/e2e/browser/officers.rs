@@ -177,48 +177,35 @@ impl Bank {
             browser.assert_accessible();
         };
         let client = format!("/clients/{}", self.client);
-        for path in ["/reviews", "/messages", "/clients", &client, "/cases"] {
+        for path in ["/reviews", "/messages", "/clients", &client, "/passkey", "/cases"] {
             open(path);
         }
         browser.await_shown("#client").write(&self.client);
         browser.await_shown("#reason").write("pays in circles");
-        browser.await_shown("form.file button").click();
+        browser.click_on("Open a case");
         browser.await_shown("label.pick:has([value='stop'])").click();
         browser.assert_accessible();
         browser.await_shown("#text").write(transfer);
-        browser.await_shown("form.file button").click();
+        browser.await_shown("main form button").click();
         browser.await_text("main", &format!("Stopped transfer {transfer}"));
 
-        open("/reviews");
+        open(&format!("{client}?payment={transfer}"));
         browser.await_shown("a[href^='/records/']").click();
-        browser.await_shown("section[aria-labelledby='clear'] a");
+        browser.await_text("h1", "Record of");
         browser.assert_accessible();
-        open("/reviews");
-        browser.await_shown("form.file [name='reason']").write("we know the payee");
-        browser.await_shown("form.file button").click();
+        open(&format!("/reviews/{transfer}"));
+        browser.await_text("h1", "May Smith, Alice pay");
+        browser.await_text(".facts", "Jones, Bob");
+        browser.await_text("#usually", "No withdrawal before.");
+        browser.click_on("Let it go on");
+        browser.fill("Reason", "we know the payee");
+        browser.click_on("Continue");
+        browser.await_text("#signed", "Nobody has signed it yet.");
         browser.await_text("main", "we know the payee");
         browser.assert_accessible();
-        self.clear(&browser);
+        let proposals = self.officer.get("/approvals?kind=clearance").ok();
+        self.approve(&proposals["items"][0]);
         browser.close(&[]);
-    }
-
-    /// Follows the link to the custody server, where the officer has another session, and proposes to clear the payment.
-    fn clear(&self, browser: &Browser) {
-        let link = browser.look(
-            "return document.querySelector('[aria-labelledby=clear] a').getAttribute('href')",
-        );
-        let Deployment { desk, server, .. } = &self.strongroom;
-        let secret = desk.invite(&desk.institution.approvers[1].id);
-        browser.enrol(&server.page(&format!("/enrol#{secret}")), "olga");
-        browser.goto(&server.page(link.as_str().unwrap()));
-        let propose = "form[data-kind='clearance'] button";
-        browser.await_shown(propose);
-        assert_fits(browser);
-        browser.assert_accessible();
-        browser.await_shown(propose).click();
-        browser.await_text("#result.good", "Proposed");
-        let open = self.officer.get("/approvals?kind=clearance").ok();
-        self.approve(&open["items"][0]);
     }
 
     /// What the client gets who asks for their data.

@@ -18,9 +18,8 @@ use super::{
 };
 
 /// Pages of an institution where nothing has happened.
-const QUIET: [(&str, &str); 5] = [
-    ("/security/refusals", "Signers refused nothing"),
-    ("/security/freezes", "Nothing is frozen"),
+const QUIET: [(&str, &str); 4] = [
+    ("/security/log", "The log has"),
     ("/security/sign-ins", "You are signed in once."),
     ("/security/visits", "Nothing waits for a visit"),
     ("/security/drills", "No recovery drill is overdue."),
@@ -63,16 +62,16 @@ fn an_officer_freezes_at_night_and_a_quorum_unfreezes() {
     browser.await_text("#freeze .good", "Frozen: every payment.");
     read(&house, &browser, "/security", "All withdrawals are stopped.");
 
-    read(&house, &browser, "/security/freezes", "1 freeze is in force.");
-    browser.tab_to("form.release button");
+    browser.tab_to("form[data-kind='unfreeze'] button");
     browser.press(Key::Enter);
-    browser.await_text("#result.good", "A quorum must approve it now.");
-    read(&house, &browser, "/security/freezes", "1 freeze is in force.");
-    browser.await_text(".todo", "Release proposed: 0 of");
+    browser.await_text("section[aria-labelledby='frozen']", "Lift it: 0 of");
+    assert_fits(&browser);
     let proposals = house.strongroom.desk.initiator().get("/approvals?kind=unfreeze").ok();
     house.strongroom.desk.approve(&text(&proposals["items"][0], "proposal"));
     house.strongroom.desk.initiator().wait("/interruptions", TIMEOUT, nothing_stops);
     read(&house, &browser, "/security", "Withdrawals work.");
+    browser.await_text(".steps", "All withdrawals: a quorum lifted the freeze");
+    assert!(browser.find("#frozen").is_none());
     browser.close(&[]);
     house.strongroom.signers[0].start();
     house.close();
@@ -151,9 +150,9 @@ fn an_initiator_finds_out_why_a_withdrawal_waits() {
         alarms.as_array().unwrap().iter().any(|alarm| alarm["subject"] == transfer.as_str())
     };
     desk.initiator().wait("/alarms", TIMEOUT, is_told);
-    read(&house, &browser, "/security", "Some withdrawals are stopped.");
-    browser.await_text(".todo", "You: propose to lift the freeze");
-    browser.tab_to(&format!(".todo a[href='/withdrawals/{transfer}']"));
+    read(&house, &browser, "/security", "Withdrawals are stopped for");
+    browser.await_text("section[aria-labelledby='alarms']", "You: propose to lift the freeze");
+    browser.tab_to(&format!("#alarms + table a[href='/withdrawals/{transfer}']"));
     browser.press(Key::Enter);
     browser.await_path(&format!("/withdrawals/{transfer}"));
 

@@ -1,0 +1,305 @@
+//! Tells people by e-mail that something waits for them. The job compares what waits for a person now with what their
+//! last message was about, which the server's state stores. So it needs no queue: a restart or a takeover loses
+//! nothing, one message covers everything that is new, and nobody hears of something that is over.
+//!
+//! A message consists of fixed sentences, counts and links. It repeats no text of a proposal or an alarm, because those
+//! can contain amounts, addresses and names.
+
+mod smtp;
+
+pub use smtp::{MailConfig, MailError};
+
+use std::{collections::BTreeMap, time::Duration};
+
+use serde::{Deserialize, Serialize};
+use strongroom_commands::{
+    Bus,
+    deadlines::{Milestone, Pending, Period, Reminder, reminders},
+    worker::{Job, Next, StepError, Wait, Wakeup},
+};
+use strongroom_domain::{
+    ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
+    charter::{Person, Role},
+    check_deposit_observed,
+    clearance::{About, Check, Party},
+    clearance_status,
+    proposal::Proposal,
+};
+use uuid::Uuid;
+
+use crate::{
+    alarms::{Alarm, AlarmBoard},
+    names,
+    state::ServerState,
+};
+
+/// The longest time between two looks at what waits for a person.
+const MAX_INTERVAL_S: u64 = 10;
+/// The longest time until a message that failed is tried again.
+const MAX_RETRY_S: u64 = 60;
+const MICROS_PER_DAY: u64 = 86_400_000_000;
+const FOOTER: &str = "Read on the page what this is about, and decide only there.\n\
+                      Strongroom never asks for a code or a password by e-mail.";
+
+/// The job. Its items are the people, so one whose address is refused holds up nobody else.
+pub struct Mailer {
+    pub config: MailConfig,
+    pub origins: PageOrigins,
+    pub bus: Bus,
+    pub alarms: AlarmBoard,
+    pub state: ServerState,
+}
+
+/// The origins at which browsers find the pages. Two sections can have their own.
+pub struct PageOrigins {
+    pub custody: String,
+    pub security: String,
+    pub compliance: String,
+}
+
+/// The last message to a person. It doesn't contain their address, so erasing that erases all personal data.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LastMail {
+    sent_at: Option<Timestamp>,
+    /// The ids of its topics, each with the time when the person first heard of it.
+    topics: BTreeMap<String, Timestamp>,
+}
+
+/// Something that waits for a person.
+struct MailTopic {
+    kind: TopicKind,
+    /// The person hears of each id once.
+    id: String,
+    link: String,
+}
+
+/// The most urgent kind comes first.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum TopicKind {
+    Alarm,
+    Case,
+    Reminder,
+    Proposal,
+}
+
+impl TopicKind {
+    const fn title(self) -> &'static str {
+        match self {
+            Self::Alarm => "Alarms that your role can mend",
+            Self::Case => "Cases that wait for compliance officers",
+            Self::Reminder => "Proposals that expire soon without your answer",
+            Self::Proposal => "Proposals that wait for your answer",
+        }
+    }
+}
+
+impl Job for Mailer {
+    const NAME: &'static str = "mail";
+    /// Mail servers limit the connections of a sender.
+    const CONCURRENCY: usize = 4;
+    type Item = PersonId;
+    /// `None` until it was read from the server's state.
+    type Memory = Option<LastMail>;
+
+    fn items(&self) -> Vec<PersonId> {
+        self.bus.read(|state| {
+            let charter = state.charter.in_force();
+            charter.map(|charter| charter.people.keys().copied().collect()).unwrap_or_default()
+        })
+    }
+
+    /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
+    fn woken_by(&self, _: Wakeup) -> Vec<PersonId> {
+        vec![]
+    }
+
+    async fn step(&self, id: &PersonId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
+        // Programs, and people who have left, get no mail.
+        let person = self.bus.read(|state| state.charter.in_force().ok()?.people.get(id).cloned());
+        let Some(person) = person.filter(|person| !person.program) else { return Ok(Next::Done) };
+        let now = self.bus.now();
+        let next_look = now.plus_seconds(self.config.pause_s.min(MAX_INTERVAL_S));
+        let idle = Next::Wait(Wait::new("something to tell").until(next_look));
+        let contact = names::contacts(&self.state).await?.remove(id);
+        let Some(address) = contact.and_then(|contact| contact.email) else { return Ok(idle) };
+        let key = format!("mail/{id}");
+        if memory.is_none() {
+            *memory = self.state.get::<LastMail>(&key).await?.map(|loaded| loaded.value);
+        }
+        let last_mail = memory.get_or_insert_default();
+        // The pause turns many requests in a row into one message.
+        if last_mail.sent_at.is_some_and(|at| now < at.plus_seconds(self.config.pause_s)) {
+            return Ok(idle);
+        }
+        let mut topics = self.bus.read(|state| self.proposals(state, *id, last_mail, now));
+        topics.extend(self.open_alarms(&person));
+        if person.roles.contains(&Role::Compliance) {
+            topics.extend(self.bus.read(|state| self.listed_deposits(state, now)));
+        }
+        let new_topics = topics.iter().filter(|topic| !last_mail.topics.contains_key(&topic.id));
+        let Some(most_urgent) = new_topics.map(|topic| topic.kind).min() else { return Ok(idle) };
+        let subject = format!("Strongroom: {}", most_urgent.title());
+        if let Err(error) = self.config.send(&address, &subject, &self.body(&topics)).await {
+            return Ok(Next::Wait(self.retry(&error)));
+        }
+        // The memory changes first, so a state that can't be written doesn't cause a message at each retry. After a
+        // crash here, the message is sent once more.
+        last_mail.record(topics, now);
+        self.state.put(&key, &*last_mail).await?;
+        Ok(idle)
+    }
+}
+
+impl Mailer {
+    /// Returns the proposals that the person can answer now, and the reminders of them that are due.
+    fn proposals(
+        &self,
+        state: &State,
+        person: PersonId,
+        last_mail: &LastMail,
+        now: Timestamp,
+    ) -> Vec<MailTopic> {
+        let mut topics = Vec::new();
+        for id in state.opened_at.keys().filter(|id| can_answer(state, **id, person, now).is_ok()) {
+            let link = format!("{}/approvals/{id}", self.origins.custody);
+            let topic = MailTopic { kind: TopicKind::Proposal, id: id.to_string(), link };
+            if let Some(told_at) = last_mail.topics.get(&topic.id)
+                && let Some(answers) = state.proposals.get(id).and_then(Proposal::answers)
+                && let Some(reminder) = due_reminder(*id, *told_at, answers.opened.expires_at, now)
+            {
+                let link = topic.link.clone();
+                topics.push(MailTopic { kind: TopicKind::Reminder, id: reminder.id(), link });
+            }
+            topics.push(topic);
+        }
+        topics
+    }
+
+    /// Returns the open alarms that one of the person's roles can mend.
+    fn open_alarms(&self, person: &Person) -> Vec<MailTopic> {
+        let alarms = self.alarms.list().into_iter();
+        let topics = alarms.filter(|alarm| person.roles.contains(&alarm.role)).map(|alarm| {
+            let Alarm { job, subject, since, .. } = alarm;
+            // The job `clearances` raises an alarm for each transfer or deposit that waits for officers.
+            let is_case = job == "clearances" && Uuid::parse_str(&subject).is_ok();
+            let kind = if is_case { TopicKind::Case } else { TopicKind::Alarm };
+            MailTopic { kind, id: format!("{job} {subject} {since}"), link: self.list_page(kind) }
+        });
+        topics.collect()
+    }
+
+    /// Returns the deposits that only a sanctions list holds, which raise no alarm. Anybody can send dust from a listed
+    /// address, so they share one id, and cause at most one message a day.
+    fn listed_deposits(&self, state: &State, now: Timestamp) -> Vec<MailTopic> {
+        let day = now.micros().div_euclid(MICROS_PER_DAY);
+        let deposits = state.checked_deposits.iter();
+        let topics = deposits.filter(|id| is_held_by_lists(state, **id, now)).map(|_| MailTopic {
+            kind: TopicKind::Case,
+            id: format!("listed deposits {day}"),
+            link: self.list_page(TopicKind::Case),
+        });
+        topics.collect()
+    }
+
+    /// Returns the link to the page that lists all topics of this kind.
+    fn list_page(&self, kind: TopicKind) -> String {
+        let PageOrigins { custody, security, compliance } = &self.origins;
+        match kind {
+            TopicKind::Alarm => format!("{security}/security"),
+            TopicKind::Case => match &self.config.compliance_server {
+                Some(origin) => format!("{}/reviews", origin.trim_end_matches('/')),
+                None => format!("{compliance}/compliance/clearances"),
+            },
+            TopicKind::Reminder | TopicKind::Proposal => format!("{custody}/approvals"),
+        }
+    }
+
+    /// Writes a paragraph for each kind, with a link to its only topic or else to their list.
+    fn body(&self, topics: &[MailTopic]) -> String {
+        let mut links_by_kind: BTreeMap<TopicKind, Vec<&str>> = BTreeMap::new();
+        for topic in topics {
+            links_by_kind.entry(topic.kind).or_default().push(&topic.link);
+        }
+        let mut paragraphs = Vec::new();
+        for (kind, links) in links_by_kind {
+            let link = match links.as_slice() {
+                [link] => (*link).to_owned(),
+                _ => self.list_page(kind),
+            };
+            paragraphs.push(format!("{}: {}\n{link}", kind.title(), links.len()));
+        }
+        paragraphs.push(FOOTER.to_owned());
+        paragraphs.join("\n\n")
+    }
+
+    /// Waits for the next attempt. The alarm is delayed, because a mail server often refuses only for a moment.
+    fn retry(&self, error: &MailError) -> Wait {
+        let next_attempt = self.bus.now().plus_seconds(self.config.pause_s.min(MAX_RETRY_S));
+        let wait = Wait::new(error.to_string())
+            .until(next_attempt)
+            .delayed(Duration::from_secs(self.config.pause_s));
+        if matches!(error, MailError::Refused(_)) {
+            let action = "correct this person's e-mail address, or see the mail server's log";
+            return wait.alarm(Role::Administrator, action);
+        }
+        let action = "restore the mail server, or correct [mail]: nobody gets e-mail now";
+        wait.alarm(Role::Administrator, action).shared("mail-server")
+    }
+}
+
+impl LastMail {
+    /// Forgets the topics that are over.
+    fn record(&mut self, topics: Vec<MailTopic>, now: Timestamp) {
+        let with_time = topics.into_iter().map(|topic| {
+            let told_at = self.topics.get(&topic.id).copied().unwrap_or(now);
+            (topic.id, told_at)
+        });
+        self.topics = with_time.collect();
+        self.sent_at = Some(now);
+    }
+}
+
+/// Whether observers have seen the deposit, and the sanctions lists are its only check that waits for officers.
+fn is_held_by_lists(state: &State, id: DepositId, now: Timestamp) -> bool {
+    let Ok(ClearanceStatus::Waits(waits)) = clearance_status(state, &About::Deposit(id), now)
+    else {
+        return false;
+    };
+    let for_officers = waits.into_iter().filter(|(_, party)| *party == Party::People);
+    for_officers.map(|(check, _)| check).eq([Check::Lists])
+        && check_deposit_observed(state, id).is_ok()
+}
+
+/// Returns the newest reminder that is due. There is none in the last minute, because a message would come too late.
+fn due_reminder(
+    proposal: ProposalId,
+    told_at: Timestamp,
+    expires_at: Timestamp,
+    now: Timestamp,
+) -> Option<Reminder> {
+    let period = Period { pending: Pending::Proposal(proposal), from: told_at, to: expires_at };
+    let is_due =
+        |reminder: &Reminder| reminder.at <= now && reminder.milestone != Milestone::LastMinute;
+    reminders(&period).into_iter().rfind(is_due)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn people_are_reminded_twice_before_a_proposal_expires() {
+        let told_at = Timestamp::from_micros(0);
+        let milestone_after = |seconds| {
+            let proposal = ProposalId(Uuid::nil());
+            let now = told_at.plus_seconds(seconds);
+            let reminder = due_reminder(proposal, told_at, told_at.plus_seconds(3600), now);
+            reminder.map(|reminder| reminder.milestone)
+        };
+        assert_eq!(milestone_after(1799), None);
+        assert_eq!(milestone_after(1800), Some(Milestone::Half));
+        assert_eq!(milestone_after(3240), Some(Milestone::NineTenths));
+        assert_eq!(milestone_after(3599), Some(Milestone::NineTenths));
+    }
+}

@@ -1,0 +1,159 @@
+//! Hands a message to the mail server, by SMTP (RFC 5321). TLS is required unless that server is on this machine.
+
+use std::{
+    fs,
+    path::{Path, PathBuf},
+    time::{Duration, SystemTime},
+};
+
+use lettre::{
+    AsyncSmtpTransport, AsyncTransport as _, Tokio1Executor,
+    address::Envelope,
+    transport::smtp::{
+        self,
+        authentication::Credentials,
+        client::{Certificate, Tls, TlsParameters},
+    },
+};
+use serde::Deserialize;
+use strongroom_secrets::read_secret_text;
+use uuid::Uuid;
+
+use crate::names::EmailAddress;
+
+/// Shorter than a job's step may take, so that a mail server that hangs raises the same alarm as one that is gone.
+const SEND_TIMEOUT: Duration = Duration::from_secs(20);
+/// On this port TLS begins at once (RFC 8314, section 3.3). On all others it begins with STARTTLS.
+const IMPLICIT_TLS_PORT: u16 = 465;
+
+/// The section `[mail]` of `strongroom.toml`.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MailConfig {
+    /// The mail server's name or IP address.
+    pub host: String,
+    /// Default: 587.
+    #[serde(default = "submission_port")]
+    pub port: u16,
+    /// The sender of all messages.
+    pub from: EmailAddress,
+    pub user: Option<String>,
+    /// File with the user's password. Its mode must be 0600.
+    pub password_file: Option<PathBuf>,
+    /// A certificate (PEM) to trust besides those of the system.
+    pub certificate_file: Option<PathBuf>,
+    /// The shortest time between two messages to a person, in seconds. Default: 300.
+    #[serde(default = "five_minutes")]
+    pub pause_s: u64,
+    /// The origin of the compliance server's pages. With it, messages link to where compliance officers decide.
+    pub compliance_server: Option<String>,
+}
+
+const fn submission_port() -> u16 {
+    587
+}
+
+const fn five_minutes() -> u64 {
+    300
+}
+
+/// The reason why a message wasn't sent. It never contains the recipient's address.
+#[derive(Debug, thiserror::Error)]
+pub enum MailError {
+    #[error("[mail]: {0}")]
+    Config(String),
+    #[error("the mail server can't be used: {0}")]
+    Server(String),
+    #[error("the mail server refuses the message with the code {0}")]
+    Refused(u16),
+}
+
+impl From<smtp::Error> for MailError {
+    /// Keeps only the code of a reply, because its text can repeat the address, and more people can read alarms.
+    fn from(error: smtp::Error) -> Self {
+        match error.status().map(u16::from) {
+            // These codes are about a mailbox (RFC 5321, section 4.2.2).
+            Some(code @ (450 | 550..=553)) => Self::Refused(code),
+            Some(code) => Self::Server(format!("it answers with the code {code}")),
+            None if error.is_response() => Self::Server("its answer isn't SMTP".to_owned()),
+            None => Self::Server(error.to_string()),
+        }
+    }
+}
+
+impl MailConfig {
+    /// Makes relative paths begin at `base`.
+    pub(crate) fn below(&mut self, base: &Path) {
+        for path in self.password_file.iter_mut().chain(&mut self.certificate_file) {
+            *path = base.join(&*path);
+        }
+    }
+
+    /// Reads the files that the settings name, without connecting.
+    pub fn check(&self) -> Result<(), MailError> {
+        self.transport().map(drop)
+    }
+
+    /// Sends plain text. `subject` and `body` are ASCII, so they need no encoding.
+    pub(super) async fn send(
+        &self,
+        recipient: &EmailAddress,
+        subject: &str,
+        body: &str,
+    ) -> Result<(), MailError> {
+        let sender = &self.from;
+        let date = httpdate::fmt_http_date(SystemTime::now()).replace("GMT", "+0000");
+        let id = format!("{}@{}", Uuid::new_v4(), sender.0.domain());
+        // `Auto-Submitted` keeps programs from answering that somebody is on holiday (RFC 3834, section 5).
+        let message = format!(
+            "From: Strongroom <{sender}>\nTo: {recipient}\nSubject: {subject}\nDate: {date}\n\
+             Message-ID: <{id}>\nAuto-Submitted: auto-generated\n\n{body}"
+        );
+        let wire_text = message.replace('\n', "\r\n");
+        let envelope = Envelope::new(Some(sender.0.clone()), vec![recipient.0.clone()])
+            .map_err(|error| MailError::Config(error.to_string()))?;
+        let transport = self.transport()?;
+        let sending = transport.send_raw(&envelope, wire_text.as_bytes());
+        let reply = tokio::time::timeout(SEND_TIMEOUT, sending).await;
+        reply.map_err(|_elapsed| MailError::Server("it doesn't answer in time".to_owned()))??;
+        Ok(())
+    }
+
+    /// Reads the password for each message, so it can be changed without a restart.
+    fn transport(&self) -> Result<AsyncSmtpTransport<Tokio1Executor>, MailError> {
+        // The builder is called dangerous because it has no TLS until `tls` is called.
+        let builder = AsyncSmtpTransport::<Tokio1Executor>::builder_dangerous(self.host.as_str())
+            .port(self.port)
+            .tls(self.tls()?);
+        match (&self.user, &self.password_file) {
+            (None, None) => Ok(builder.build()),
+            (Some(user), Some(file)) => {
+                let password =
+                    read_secret_text(file).map_err(|error| MailError::Config(error.to_string()))?;
+                let credentials = Credentials::new(user.clone(), password.expose().to_owned());
+                Ok(builder.credentials(credentials).build())
+            }
+            _ => Err(MailError::Config("set both user and password_file, or neither".to_owned())),
+        }
+    }
+
+    fn tls(&self) -> Result<Tls, MailError> {
+        let is_local = matches!(self.host.as_str(), "localhost" | "127.0.0.1" | "::1");
+        if is_local && self.port != IMPLICIT_TLS_PORT {
+            return Ok(Tls::None);
+        }
+        let mut builder = TlsParameters::builder(self.host.clone());
+        if let Some(file) = &self.certificate_file {
+            let refuse =
+                |reason: String| MailError::Config(format!("{}: {reason}", file.display()));
+            let pem = fs::read(file).map_err(|error| refuse(error.to_string()))?;
+            let root = Certificate::from_pem(&pem).map_err(|error| refuse(error.to_string()))?;
+            builder = builder.add_root_certificate(root);
+        }
+        let parameters = builder.build().map_err(|error| MailError::Config(error.to_string()))?;
+        if self.port == IMPLICIT_TLS_PORT {
+            return Ok(Tls::Wrapper(parameters));
+        }
+        Ok(Tls::Required(parameters))
+    }
+}

@@ -1,0 +1,135 @@
+//! What officers must know besides the payment: which entry of a sanctions list names an address, and what the client
+//! usually does.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use serde_json::Value;
+use strongroom_chains::equivalent_addresses;
+use strongroom_domain::{Address, Amount, Digest, State, Tokens, policy::Label};
+use strongroom_pages::{
+    escape::Markup,
+    format::{asset_name, full_amount, full_time},
+};
+use strongroom_sanctions_lists::{Entry, File};
+use tokio::time::timeout;
+
+use super::{Site, reviews::WaitingPayment};
+use crate::names::{read_list_file, rules};
+
+/// How many of the client's last deposits or withdrawals are looked at.
+const MAX_PAST_PAYMENTS: usize = 50;
+/// Officers can decide without the client's past payments, so the page doesn't wait long for them.
+const REPORT_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The entries with addresses of each list. They are kept, because reading a large list takes seconds.
+#[derive(Default)]
+pub(crate) struct ListEntries(Mutex<BTreeMap<Label, EntriesOfFile>>);
+
+struct EntriesOfFile {
+    sha256: Digest,
+    by_address: BTreeMap<Address, String>,
+}
+
+impl EntriesOfFile {
+    fn new(file: &File) -> Self {
+        let mut by_address = BTreeMap::new();
+        for entry in &file.entries {
+            let addresses = entry.addresses.iter().flat_map(|text| equivalent_addresses(text));
+            by_address.extend(addresses.map(|address| (address, describe(entry))));
+        }
+        Self { sha256: file.sha256, by_address }
+    }
+}
+
+fn describe(entry: &Entry) -> String {
+    let parts = [&entry.id].into_iter().chain(&entry.names).chain([&entry.reason]);
+    parts.filter(|part| !part.is_empty()).cloned().collect::<Vec<_>>().join(" · ")
+}
+
+/// A list that names an address of the payment.
+pub(super) struct ListedAddress {
+    pub(super) address: Address,
+    pub(super) list: Label,
+    pub(super) published: Markup,
+    /// The entry's id, names and reason, or why they can't be shown.
+    pub(super) entry: String,
+}
+
+/// Returns a list that the policy needs, and that names this address.
+pub(super) fn list_naming(site: &Site, address: &Address) -> Option<Label> {
+    site.custody.read(|state| state.lists.naming(address, &rules(state)?.lists).cloned())
+}
+
+/// Finds the entry that names an address, in the file that the log names. Blocks.
+pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAddress> {
+    let list = list_naming(site, address)?;
+    let last_read = site.custody.read(|state| state.lists.known().get(&list).cloned())?;
+    let mut files = site.list_entries.0.lock().unwrap_or_else(PoisonError::into_inner);
+    if files.get(&list).is_none_or(|file| file.sha256 != last_read.sha256) {
+        files.remove(&list);
+        match read_list_file(&site.folder.join("lists"), &list, last_read.sha256) {
+            Ok(file) => drop(files.insert(list.clone(), EntriesOfFile::new(&file))),
+            Err(error) => tracing::error!(%error, "can't show the entry of a list"),
+        }
+    }
+    let entry = files.get(&list).and_then(|file| file.by_address.get(address)).cloned();
+    let entry = entry.unwrap_or_else(|| "It can’t be read from the list’s file.".to_owned());
+    let published = full_time(last_read.published);
+    Some(ListedAddress { address: address.clone(), list, published, entry })
+}
+
+/// Says what the client's last payments of this kind were. This server forgets settled payments, so it asks the
+/// custody server.
+pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> String {
+    let filter = if payment.is_deposit() {
+        "deposits?state=credited&q"
+    } else {
+        "transactions?state=confirmed&client"
+    };
+    let client = payment.client;
+    let path = format!("/api/v1/{filter}={client}&newest_first=true&limit={MAX_PAST_PAYMENTS}");
+    let report = timeout(REPORT_TIMEOUT, site.custody.report(&path)).await;
+    let report = report.ok().and_then(Result::ok).unwrap_or_default();
+    let tokens = site.custody.read(State::tokens);
+    let rows = report.get("items").and_then(Value::as_array);
+    let summary = rows.and_then(|rows| summarise(&tokens, payment, rows));
+    summary.unwrap_or_else(|| "Unknown, because the custody server didn’t say.".to_owned())
+}
+
+/// `None` if a row can't be read.
+fn summarise(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Option<String> {
+    let (kind, column, time_column, direction) = if payment.is_deposit() {
+        ("deposit", "senders", "seen_at", "from this sender")
+    } else {
+        ("withdrawal", "destination", "requested_at", "to this address")
+    };
+    let Some(oldest) = rows.last() else { return Some(format!("No {kind} before.")) };
+    let since = oldest.get(time_column)?.as_str()?.get(.."2026-01-31".len())?;
+    let is_same_party = |row: &&Value| {
+        let cell = row.get(column).unwrap_or(&Value::Null);
+        let addresses = cell.as_array().map_or(std::slice::from_ref(cell), Vec::as_slice);
+        let mut addresses = addresses.iter().filter_map(Value::as_str);
+        addresses
+            .any(|past| payment.outside_addresses.iter().any(|address| address.as_str() == past))
+    };
+    let same_party = rows.iter().filter(is_same_party).count();
+    let count = rows.len();
+    let plural = if count == 1 { "" } else { "s" };
+    let at_least = if count == MAX_PAST_PAYMENTS { "At least " } else { "" };
+    let text = format!("{at_least}{count} {kind}{plural} since {since}, {same_party} {direction}.");
+    let asset = payment.asset.to_string();
+    let in_asset = rows.iter().filter(|row| row.get("asset").is_some_and(|paid| *paid == asset));
+    let units = in_asset.map(|row| row.get("amount")?.as_str()?.parse::<u128>().ok());
+    let mut units = units.collect::<Option<Vec<_>>>()?;
+    units.sort_unstable();
+    let (Some(median), Some(largest)) = (units.get(units.len() / 2), units.last()) else {
+        return Some(format!("{text} None in {}.", asset_name(payment.asset)));
+    };
+    // The template escapes the whole sentence, and symbols have no characters that would be escaped twice.
+    let amount = |units: &u128| full_amount(tokens, Amount::new(*units), payment.asset).0;
+    Some(format!("{text} Typically {}, at most {}.", amount(median), amount(largest)))
+}

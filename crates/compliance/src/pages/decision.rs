@@ -1,0 +1,436 @@
+//! `/reviews/{payment}`: the page on which officers decide about a payment.
+//!
+//! The first officer chooses and gives a reason. This server keeps the reason, and proposes the decision with the
+//! reason's commitment. Then each officer signs the proposal's statement with their own passkey. This server only passes
+//! the signatures on, so it can't create one.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use axum::{
+    Json,
+    extract::Path,
+    response::{IntoResponse as _, Redirect, Response},
+};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_chains::parse_address;
+use strongroom_domain::{
+    Bytes, Digest, PersonId, ProposalId, State, Timestamp,
+    approval_key::Evidence,
+    can_answer,
+    clearance::{About, Check},
+    deposit::WithheldOutcome,
+    proposal::{Answers, Subject},
+    proposal_context,
+    statement::{self, Answer},
+    subjects::Purpose,
+};
+use strongroom_pages::{
+    escape::Markup,
+    format::{copyable_address, full_amount, network_name, person, short_id, time, value},
+};
+use uuid::Uuid;
+
+use super::{
+    Officer, START, Site,
+    background::{ListedAddress, list_naming, listed_address, usual_payments},
+    not_recorded,
+    passkey::passkeys,
+    reviews::{WaitingPayment, check_name, open_payment, readable, waiting_payment},
+};
+use crate::{
+    journal::{Noted, note},
+    private::{Kind, Record, StoreError},
+    screening::topic_of,
+};
+
+/// The most reasons that the page shows.
+const MAX_REASONS: usize = 20;
+
+#[derive(Template)]
+#[template(path = "decision.html")]
+struct DecisionPage {
+    id: Uuid,
+    payment: WaitingPayment,
+    amount: Markup,
+    /// Such as `28,864 USD`. `None` without a current price.
+    worth: Option<String>,
+    network: String,
+    addresses: Vec<Markup>,
+    usually: String,
+    findings: PaymentFindings,
+    /// `None` until an officer has chosen.
+    proposed: Option<ProposedDecision>,
+    /// The verb of the page's question, if the proposal withholds the deposit.
+    withholding: Option<&'static str>,
+    approver: PersonId,
+    /// The officer's passkeys as JSON. `None` if they have none for this server.
+    passkeys: Option<String>,
+}
+
+#[derive(Template)]
+#[template(path = "decided.html")]
+struct NothingToDecide;
+
+/// What only this server knows about a payment.
+struct PaymentFindings {
+    client: Markup,
+    /// Whom a withdrawal pays, as the client has said.
+    payee: Option<String>,
+    listed: Vec<ListedAddress>,
+    /// The entries of lists whose names are like the client's.
+    similar_names: Vec<String>,
+    checks: Vec<OpenCheck>,
+    /// Newest first.
+    reasons: Vec<ShownReason>,
+}
+
+struct OpenCheck {
+    check: Check,
+    name: String,
+    /// What the check has found. Empty if there is no record.
+    evidence: String,
+}
+
+/// The content of a record of the kind [`Kind::Reason`].
+#[derive(Serialize, Deserialize)]
+struct OfficerReason {
+    reason: String,
+    author: PersonId,
+    /// The commitments of what the checks had found.
+    evidence: Vec<Digest>,
+}
+
+struct ShownReason {
+    text: String,
+    author: String,
+    at: Markup,
+    /// The end of its commitment, which the statement has in full.
+    record: String,
+}
+
+/// A decision that waits for signatures.
+struct ProposedDecision {
+    id: ProposalId,
+    /// The statement, or only the question if the officer can't sign.
+    text: String,
+    sha256: Digest,
+    /// Why the officer can't sign.
+    hindrance: Option<String>,
+    signed_by: Vec<String>,
+    /// `None` if it clears a check.
+    ending: Option<WithheldOutcome>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct DecisionPath {
+    payment: String,
+    proposal: Option<String>,
+}
+
+fn find_payment(officer: &Officer, id: &str) -> Option<WaitingPayment> {
+    officer.site.custody.read(|state| waiting_payment(state, open_payment(state, id)?, officer.now))
+}
+
+fn is_about(answers: &Answers, about: &About) -> bool {
+    let subject = &answers.opened.subject;
+    matches!(subject, Subject::Clearance(clearance) if clearance.about == *about)
+        || matches!(subject, Subject::Withhold(withhold) if About::Deposit(withhold.deposit) == *about)
+}
+
+/// Finds what this server has proposed about a payment. The statement comes from its own verified copy of the log.
+fn proposed_decision(officer: &Officer, about: &About) -> Option<ProposedDecision> {
+    let machine = officer.site.custody.machine();
+    let own_ids = (machine, ProposalId(Uuid::nil()))..=(machine, ProposalId(Uuid::max()));
+    let me = officer.person.to_string();
+    officer.site.custody.read(|state| {
+        let (id, answers) = state.open_proposals.range(own_ids).find_map(|(_, id)| {
+            let answers = state.proposals.get(id)?.answers()?;
+            is_about(answers, about).then_some((*id, answers))
+        })?;
+        let hindrance = can_answer(state, id, officer.person, officer.now).err();
+        let text = if hindrance.is_some() {
+            statement::question(state, answers)
+        } else {
+            let context = proposal_context(state, id).ok()?;
+            statement::approval(state, &context, answers, Answer::Approve, officer.person)
+        };
+        let signed_by = answers.approvals.keys().map(|signer| person(&signer.to_string(), &me));
+        let has_signed = answers.approvals.contains_key(&officer.person);
+        let hindrance = hindrance.map(|refusal| {
+            if has_signed {
+                "You have signed.".to_owned()
+            } else {
+                format!("You can’t sign: {}.", refusal.reason)
+            }
+        });
+        let sha256 = Digest::of(text.as_bytes());
+        let ending = if let Subject::Withhold(withhold) = &answers.opened.subject {
+            Some(withhold.ending)
+        } else {
+            None
+        };
+        Some(ProposedDecision {
+            id,
+            text,
+            sha256,
+            hindrance,
+            signed_by: signed_by.collect(),
+            ending,
+        })
+    })
+}
+
+/// Returns the payment's value at the newest signed price.
+fn worth(state: &State, payment: &WaitingPayment, now: Timestamp) -> Option<String> {
+    let policy = &state.charter.in_force().ok()?.policy;
+    let valuation = policy.worth(payment.asset, payment.amount, &state.prices, now)?;
+    let currency = valuation.reference.to_string().to_uppercase();
+    Some(format!("{} {currency}", value(valuation.value)))
+}
+
+/// Reads the matches in a finding of the service `names`.
+fn similar_names(finding: &[u8]) -> Vec<String> {
+    let lines = finding.split(|byte| *byte == b'\n');
+    let matches = lines.filter_map(|line| serde_json::from_slice::<Vec<Value>>(line).ok());
+    let describe = |similar: Value| {
+        let entry = similar.get("entry")?.as_str()?;
+        Some(format!("{entry} · {}", similar.get("listed")?.as_str()?))
+    };
+    matches.flatten().filter_map(describe).collect()
+}
+
+/// Blocks.
+fn reasons(
+    site: &Site,
+    payment: &WaitingPayment,
+    reader: PersonId,
+    now: Timestamp,
+) -> Result<Vec<ShownReason>, StoreError> {
+    let topic = topic_of(&payment.about);
+    let mut records =
+        site.store.records_about(payment.client.into(), Purpose::TravelRule, topic)?;
+    records.retain(|(_, record)| record.head.kind == Kind::Reason);
+    records.sort_by_key(|(_, record)| std::cmp::Reverse(record.head.at));
+    let mut shown = Vec::new();
+    for (commitment, record) in records.iter().take(MAX_REASONS) {
+        let OfficerReason { reason, author, .. } = record.read()?;
+        shown.push(ShownReason {
+            text: reason,
+            author: person(&author.to_string(), &reader.to_string()),
+            at: time(record.head.at, now),
+            record: short_id(&commitment.to_string()),
+        });
+    }
+    Ok(shown)
+}
+
+/// Blocks.
+fn read_findings(
+    site: &Site,
+    payment: &WaitingPayment,
+    reader: PersonId,
+    now: Timestamp,
+) -> Result<PaymentFindings, StoreError> {
+    // This comes before the page, so that a crash hides no reading.
+    site.note_names(reader, &BTreeSet::from([payment.client.into()]))?;
+    let what = format!("the records of {} about {}", payment.client, payment.about);
+    let noted = Noted::Read { person: reader, what, purpose: Purpose::TravelRule };
+    note(&site.store, &site.ids, &noted, now)?;
+    let mut similar = Vec::new();
+    let mut checks = Vec::new();
+    for (check, commitment) in &payment.checks {
+        let record = commitment.map(|commitment| site.store.find(commitment)).transpose()?;
+        // Cases have pages of their own, for the people who are assigned to them.
+        let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
+        let content = record.map(|record| record.content).unwrap_or_default();
+        similar.extend(similar_names(&content));
+        let evidence = readable(&content);
+        checks.push(OpenCheck { check: check.clone(), name: check_name(check), evidence });
+    }
+    let addresses = &payment.outside_addresses;
+    let payee = match addresses.first().filter(|_| !payment.is_deposit()) {
+        Some(address) => site.desk().payee_name((payment.client, payment.network, address))?,
+        None => None,
+    };
+    Ok(PaymentFindings {
+        client: payment.client_name(site)?,
+        payee,
+        listed: addresses.iter().filter_map(|address| listed_address(site, address)).collect(),
+        similar_names: similar,
+        checks,
+        reasons: reasons(site, payment, reader, now)?,
+    })
+}
+
+pub(super) async fn page(
+    officer: Officer,
+    Path(path): Path<DecisionPath>,
+) -> Result<Response, Problem> {
+    let Some(payment) = find_payment(&officer, &path.payment) else {
+        return Ok(officer
+            .page("Nothing to decide", &NothingToDecide, "To decide")
+            .into_response());
+    };
+    let id = topic_of(&payment.about);
+    let proposed = proposed_decision(&officer, &payment.about);
+    // The browser signs only if the page's address ends with the proposal that the statement names.
+    if let Some(proposed) = &proposed
+        && path.proposal != Some(proposed.id.to_string())
+    {
+        return Ok(Redirect::to(&format!("{START}/{id}/{}", proposed.id)).into_response());
+    }
+    let reader = officer.person;
+    let now = officer.now;
+    let payment_copy = payment.clone();
+    let findings =
+        officer.site.run(move |site| read_findings(site, &payment_copy, reader, now)).await?;
+    let usually = usual_payments(&officer.site, &payment).await;
+    let tokens = officer.site.custody.read(State::tokens);
+    let addresses = payment.outside_addresses.iter();
+    let keys = passkeys(&officer);
+    let ending = proposed.as_ref().and_then(|proposed| proposed.ending);
+    let withholding = ending.map(|ending| match ending {
+        WithheldOutcome::Returned => "Send back",
+        WithheldOutcome::Surrendered => "Give an authority",
+    });
+    let page = DecisionPage {
+        id,
+        amount: full_amount(&tokens, payment.amount, payment.asset),
+        worth: officer.site.custody.read(|state| worth(state, &payment, now)),
+        network: network_name(payment.network),
+        addresses: addresses.map(|address| copyable_address(address.as_str())).collect(),
+        payment,
+        usually,
+        findings,
+        proposed,
+        withholding,
+        approver: reader,
+        passkeys: (!keys.is_empty()).then(|| Value::from(keys).to_string()),
+    };
+    Ok(officer.page("Decide about a payment", &page, "To decide").into_response())
+}
+
+/// What the first officer has filled in.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct DecisionForm {
+    what: ChosenOutcome,
+    /// The check that the page offered to clear.
+    check: Check,
+    reason: String,
+    #[serde(default)]
+    return_to: String,
+    #[serde(default)]
+    surrender_to: String,
+}
+
+#[derive(Clone, Copy, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+enum ChosenOutcome {
+    Wait,
+    Clear,
+    Returned,
+    Surrendered,
+}
+
+impl DecisionForm {
+    /// The subject of the proposal. `None` if the payment shall go on waiting.
+    fn subject(
+        &self,
+        site: &Site,
+        payment: &WaitingPayment,
+        record: Digest,
+    ) -> Result<Option<Value>, Failure> {
+        let about = &payment.about;
+        let (ending, to) = match self.what {
+            ChosenOutcome::Wait => return Ok(None),
+            ChosenOutcome::Clear => {
+                let clearance = json!({ "about": about, "check": self.check, "record": record });
+                return Ok(Some(json!({ "clearance": clearance })));
+            }
+            ChosenOutcome::Returned => ("returned", self.return_to.trim()),
+            ChosenOutcome::Surrendered => ("surrendered", self.surrender_to.trim()),
+        };
+        // The custody server checks the address too, but it must never get a name that was typed into this field.
+        let to = parse_address(payment.network, to);
+        let to = to.map_err(|error| Failure::Address(error.to_string()))?;
+        if let Some(list) = list_naming(site, &to) {
+            let reason = format!(
+                "this address is on the list “{list}”, so nobody may pay it: use another one, or hold the deposit"
+            );
+            return Err(Failure::Malformed(reason));
+        }
+        let withhold =
+            json!({ "deposit": topic_of(about), "ending": ending, "to": to, "record": record });
+        Ok(Some(json!({ "withhold": withhold })))
+    }
+}
+
+/// Stores the officer's reason, and proposes what they have chosen.
+pub(super) async fn decide(
+    officer: Officer,
+    Path(id): Path<String>,
+    Json(form): Json<DecisionForm>,
+) -> Result<Json<Value>, Problem> {
+    let decided = || Failure::NotFound { what: "payment that waits for officers", id: id.clone() };
+    let payment = find_payment(&officer, &id).ok_or_else(decided)?;
+    if form.reason.trim().is_empty() {
+        return Err(Failure::Malformed("write a reason".to_owned()).into());
+    }
+    let is_open = payment.checks.iter().any(|(check, _)| *check == form.check);
+    if !is_open || proposed_decision(&officer, &payment.about).is_some() {
+        let reason = "another officer was faster: load the page again";
+        return Err(Failure::Malformed(reason.to_owned()).into());
+    }
+    // A wrong address is refused before the reason is stored.
+    form.subject(&officer.site, &payment, Digest::ZERO)?;
+    let evidence = payment.checks.iter().filter_map(|(_, record)| *record).collect();
+    let reason = OfficerReason { reason: form.reason.clone(), author: officer.person, evidence };
+    let now = officer.now;
+    let client = payment.client;
+    let topic = topic_of(&payment.about);
+    let record = officer.site.run(move |site| {
+        let record = Record::json(client.into(), Purpose::TravelRule, Kind::Reason, now, &reason)?;
+        site.store.add_about(topic, client, &record, now)
+    });
+    let record = record.await?;
+    if let Some(subject) = form.subject(&officer.site, &payment, record)? {
+        let proposal = json!({ "subject": subject });
+        officer.site.custody.submit("/api/v1/proposals", &proposal).await.map_err(not_recorded)?;
+    }
+    Ok(Json(json!({ "to": format!("{START}/{topic}") })))
+}
+
+/// What an officer's passkey has signed.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfficerAnswer {
+    answer: Answer,
+    key: Bytes,
+    evidence: Evidence,
+}
+
+pub(super) async fn pass_on_answer(
+    officer: Officer,
+    Path(proposal): Path<Uuid>,
+    Json(OfficerAnswer { answer, key, evidence }): Json<OfficerAnswer>,
+) -> Result<Json<Value>, Problem> {
+    let path = format!("/api/v1/approvals/{proposal}/relay");
+    let body =
+        json!({ "person": officer.person, "answer": answer, "key": key, "evidence": evidence });
+    Ok(Json(officer.site.custody.submit(&path, &body).await.map_err(not_recorded)?))
+}
+
+/// Withdraws a decision with which an officer doesn't agree. The payment goes on waiting, so one officer is enough.
+pub(super) async fn take_back(
+    officer: Officer,
+    Path(proposal): Path<Uuid>,
+) -> Result<Json<Value>, Problem> {
+    // The log names only this server as the one who took it back.
+    tracing::info!(%proposal, officer = %officer.person, "an officer takes a proposal back");
+    let path = format!("/api/v1/approvals/{proposal}/cancel");
+    Ok(Json(officer.site.custody.submit(&path, &json!({})).await.map_err(not_recorded)?))
+}

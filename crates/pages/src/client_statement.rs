@@ -1,0 +1,229 @@
+//! `/clients/{id}/statement`: every change of a client's balances on some days, with all decimals, for paper and Excel.
+
+use askama::Template;
+use serde::Deserialize;
+use strongroom_api::{
+    failure::Failure,
+    rest::{Id, Problem},
+};
+use strongroom_domain::{Amount, Asset, ClientId, Date, Timestamp};
+use strongroom_projections::{CLIENTS, Page as RowRange, Row, StatementScope};
+
+use crate::{
+    client::accounts,
+    escape::Markup,
+    format::{asset_name, full_amount, full_time, name, time, value, words},
+    frame::{Page, PageContext},
+};
+
+/// The most postings of all accounts together. The export has no limit.
+const MAX_POSTINGS: u32 = 500;
+
+/// The days that the URL asks for. Without them, the statement is for this month so far.
+#[derive(Deserialize)]
+struct RequestedDays {
+    from: Option<Date>,
+    to: Option<Date>,
+}
+
+/// The days of a statement, in UTC. Both are included.
+#[derive(Clone, Copy)]
+struct StatementDays {
+    from: Date,
+    to: Date,
+}
+
+impl StatementDays {
+    /// The days from the first of its month until `to`.
+    fn month_until(to: Date) -> Self {
+        let day_of_month = to.to_string().get(8..).and_then(|day| day.parse::<u64>().ok());
+        Self { from: to.minus(day_of_month.unwrap_or(1).saturating_sub(1)), to }
+    }
+
+    fn month_before(self) -> Self {
+        Self::month_until(Self::month_until(self.from).from.minus(1))
+    }
+
+    fn query(self) -> String {
+        format!("from={}&to={}", self.from, self.to)
+    }
+}
+
+#[derive(Template)]
+#[template(path = "client-statement.html")]
+struct ClientStatement {
+    id: String,
+    name: Markup,
+    days: StatementDays,
+    month_before: String,
+    made_at: Markup,
+    /// Empty if the statement has no values.
+    currency: String,
+    total_value: String,
+    accounts: Vec<AccountSection>,
+    has_more_accounts: bool,
+}
+
+struct AccountSection {
+    title: String,
+    asset: Asset,
+    unit: String,
+    opening: String,
+    closing: String,
+    closing_amount: Amount,
+    closing_with_unit: Markup,
+    value: String,
+    lines: Vec<PostingLine>,
+    posting_count: u32,
+    is_incomplete: bool,
+    export: String,
+}
+
+/// One amount of a posting: received, paid, or the network's fee.
+struct PostingLine {
+    day: Markup,
+    title: String,
+    /// The page of the withdrawal or deposit.
+    path: Option<String>,
+    reference: String,
+    amount: String,
+    /// Only a posting's last line has the balance, and what the client owes.
+    balance: String,
+    shortfall: Option<String>,
+    entry: Markup,
+}
+
+pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
+    let client = context.application.row(&context.caller, &CLIENTS, id).await?;
+    let today = Date::of(context.now);
+    let requested: RequestedDays = context.query()?;
+    // Nobody knows the balance of a later day.
+    let to = requested.to.map_or(today, |to| to.min(today));
+    let from = requested.from.unwrap_or_else(|| StatementDays::month_until(to).from);
+    let days = StatementDays { from, to };
+    let (accounts, has_more_accounts) = accounts(&context, id).await?;
+    let mut sections = Vec::new();
+    let mut postings_left = MAX_POSTINGS;
+    for account in &accounts {
+        let section = account_section(&context, account, days, postings_left).await?;
+        postings_left = postings_left.saturating_sub(section.posting_count);
+        sections.push(section);
+    }
+    let held = sections.iter().filter(|section| !section.closing_amount.is_zero());
+    let total = context.total(held.map(|section| (section.asset, section.closing_amount)));
+    let page = ClientStatement {
+        id: id.to_string(),
+        name: name(client.text("label"), client.text("client")),
+        days,
+        month_before: days.month_before().query(),
+        made_at: full_time(context.now),
+        // Today's prices would give a wrong value for an earlier day.
+        currency: if to == today { context.currency() } else { String::new() },
+        total_value: total.map_or_else(|| "no price".to_owned(), value),
+        accounts: sections,
+        has_more_accounts,
+    };
+    Ok(context.page("Statement", &page))
+}
+
+async fn account_section(
+    context: &PageContext,
+    account: &Row,
+    days: StatementDays,
+    max_postings: u32,
+) -> Result<AccountSection, Failure> {
+    let asset: Asset = account.read("asset")?;
+    let scope = StatementScope {
+        account: account.read("account")?,
+        from: Some(days.from),
+        to: Some(days.to),
+    };
+    let range = RowRange::oldest(max_postings.max(1));
+    let statement = context.application.account_statement(&context.caller, scope, range).await?;
+    let damaged =
+        |_| Failure::Corrupt(format!("a balance of account {} is damaged", scope.account));
+    let opening: Amount = statement.opening.parse().map_err(damaged)?;
+    let closing: Amount = statement.closing.parse().map_err(damaged)?;
+    let decimals = context.tokens.decimals(asset);
+    let mut lines = Vec::new();
+    for posting in &statement.lines {
+        lines.extend(posting_lines(context, posting, decimals)?);
+    }
+    Ok(AccountSection {
+        title: match account.text("label") {
+            "" => asset_name(asset),
+            label => format!("{}: {label}", asset_name(asset)),
+        },
+        asset,
+        unit: if decimals.is_some() { asset.symbol() } else { "Base units".to_owned() },
+        opening: all_decimals(opening, decimals),
+        closing: all_decimals(closing, decimals),
+        closing_amount: closing,
+        closing_with_unit: full_amount(&context.tokens, closing, asset),
+        value: context.value(closing, asset),
+        lines,
+        posting_count: u32::try_from(statement.lines.len()).unwrap_or(u32::MAX),
+        is_incomplete: statement.next.is_some(),
+        export: format!("/api/v1/accounts/{}/statement?{}&limit=500", scope.account, days.query()),
+    })
+}
+
+/// Keeps the last zeros, so that digits stand below each other.
+fn all_decimals(amount: Amount, decimals: Option<u8>) -> String {
+    match decimals {
+        None | Some(0) => amount.to_string(),
+        Some(decimals) => amount.with_decimals(decimals),
+    }
+}
+
+fn posting_lines(
+    context: &PageContext,
+    posting: &Row,
+    decimals: Option<u8>,
+) -> Result<Vec<PostingLine>, Failure> {
+    let path = match (posting.text("transaction"), posting.text("deposit")) {
+        ("", "") => None,
+        ("", deposit) => Some(format!("/deposits/{deposit}")),
+        (transfer, _) => Some(format!("/withdrawals/{transfer}")),
+    };
+    let mut lines = Vec::new();
+    for (column, sign) in [("received", '+'), ("paid", '−'), ("fee", '−')] {
+        let amount: Amount = posting.read(column)?;
+        if amount.is_zero() {
+            continue;
+        }
+        lines.push(PostingLine {
+            // Paper is read in other years, too, so each date has its year.
+            day: time(posting.read("time")?, Timestamp::EPOCH),
+            title: match (column, posting.text("purpose")) {
+                ("fee", _) => "Network fee".to_owned(),
+                ("paid", "deposit") => "Repayment of what the client owed".to_owned(),
+                (_, purpose) => words(purpose),
+            },
+            path: path.clone(),
+            reference: posting.text("reference").to_owned(),
+            amount: format!("{sign}{}", all_decimals(amount, decimals)),
+            balance: String::new(),
+            shortfall: None,
+            entry: context.entry(posting.position()),
+        });
+    }
+    if let Some(last) = lines.last_mut() {
+        let shortfall: Amount = posting.read("shortfall")?;
+        last.balance = all_decimals(posting.read("balance")?, decimals);
+        last.shortfall = (!shortfall.is_zero()).then(|| all_decimals(shortfall, decimals));
+    }
+    Ok(lines)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_month_begins_with_its_first_day() {
+        let march = StatementDays::month_until("2028-03-21".parse().unwrap());
+        assert_eq!(march.query(), "from=2028-03-01&to=2028-03-21");
+        assert_eq!(march.month_before().query(), "from=2028-02-01&to=2028-02-29");
+    }
+}

@@ -1,0 +1,127 @@
+//! `/deposits/{id}`: one deposit, who sent it, and what it waits for until the client has it.
+
+use askama::Template;
+use strongroom_api::{
+    failure::Failure,
+    rest::{Id, Problem},
+};
+use strongroom_domain::{Amount, Asset, DepositId, Stream};
+use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
+
+use crate::{
+    deposits::is_held,
+    escape::Markup,
+    format::{
+        Tone, confirmations, copyable_address, copyable_id, exact_time, full_amount, name, words,
+    },
+    frame::{Page, PageContext},
+    withdrawal::{Step, asset_and_value, owners, transaction_line},
+};
+
+/// The most log entries that are shown. Only reorganisations make a deposit have more than three.
+const MAX_STEPS: u32 = 50;
+
+#[derive(Template)]
+#[template(path = "deposit.html")]
+struct DepositPage {
+    id: Markup,
+    amount: Markup,
+    asset: String,
+    client: Markup,
+    /// The end of the first sentence, such as `is credited`.
+    progress: &'static str,
+    is_held: bool,
+    waiting: String,
+    senders: Vec<Markup>,
+    address: Markup,
+    owners: Markup,
+    steps: Vec<Step>,
+}
+
+pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
+    let row = context.application.row(&context.caller, &DEPOSITS, id).await?;
+    Ok(context.page("Deposit", &read_deposit(&context, id, &row).await?))
+}
+
+async fn read_deposit(
+    context: &PageContext,
+    id: DepositId,
+    row: &Row,
+) -> Result<DepositPage, Failure> {
+    let asset: Asset = row.read("asset")?;
+    let amount: Amount = row.read("amount")?;
+    let is_held = is_held(context, row);
+    let waiting = confirmations(row).unwrap_or_else(|| words(row.text("waiting")));
+    let mut steps = past_steps(context, id, row).await?;
+    // Steps that the log doesn't have yet come last, without a time.
+    if is_held {
+        steps.push(Step::new(
+            Tone::Held,
+            "Held by compliance",
+            "The client doesn’t have the money yet.",
+        ));
+        steps.push(Step::new(Tone::Waits, "Credited, sent back or surrendered", ""));
+    } else if ["confirming", "checking"].contains(&row.text("state")) {
+        if !waiting.is_empty() {
+            steps.push(Step::new(Tone::Going, waiting.as_str(), ""));
+        }
+        steps.push(Step::new(Tone::Waits, "Credited to the client", ""));
+    }
+    let senders = row.get("senders").as_array().into_iter().flatten();
+    Ok(DepositPage {
+        id: copyable_id(row.text("deposit")),
+        amount: full_amount(&context.tokens, amount, asset),
+        asset: asset_and_value(context, amount, asset),
+        client: name(row.text("client_label"), row.text("client")),
+        progress: if is_held { "is held" } else { progress(row.text("state")) },
+        is_held,
+        waiting,
+        senders: senders.filter_map(|sender| sender.as_str().map(copyable_address)).collect(),
+        address: copyable_address(row.text("address")),
+        owners: owners(context, row),
+        steps,
+    })
+}
+
+fn progress(state: &str) -> &'static str {
+    match state {
+        "credited" => "is credited",
+        "confirming" => "isn’t final yet",
+        "checking" => "is being checked",
+        "returned" => "goes back to the sender",
+        "surrendered" => "goes to an authority",
+        "reorganised" => "was dropped by the blockchain",
+        _ => "is in an unknown state",
+    }
+}
+
+/// People who may not read the log see only the first step, which the deposit's row has.
+async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<Vec<Step>, Failure> {
+    let asset: Asset = row.read("asset")?;
+    let mut first = Step::new(Tone::Paid, "Credited after a comparison with the blockchain", "");
+    if row.text("origin") != "difference" {
+        // The place is the transaction's id, perhaps followed by the number of an output or a log.
+        let transaction = row.text("place").split([':', '#']).next().unwrap_or_default();
+        first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));
+        first.detail = Some(transaction_line(asset.network(), transaction));
+    }
+    let seen_at = exact_time(row.read("seen_at")?, context.now);
+    let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
+    if !context.may("read-events") {
+        return Ok(steps);
+    }
+    let filter = Filter::equals("stream", Stream::Deposit(id));
+    for entry in context.newest(&ENTRIES, filter, MAX_STEPS).await?.iter().rev() {
+        let (tone, title) = match entry.text("kind") {
+            "deposit.matured" => (Tone::Paid, "Final"),
+            "deposit.credited" => (Tone::Paid, "Credited to the client"),
+            "deposit.withheld" => (Tone::Ended, "Withheld by compliance officers"),
+            "deposit.reorganised" => (Tone::Held, "Dropped by a reorganisation"),
+            "deposit.seen-again" => (Tone::Paid, "Seen again"),
+            _ => continue,
+        };
+        let time = exact_time(entry.read("time")?, context.now);
+        steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position())));
+    }
+    Ok(steps)
+}

@@ -1,0 +1,182 @@
+//! `/destinations`: where money can go, for whom, from when on, and what was paid there.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use askama::Template;
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{
+    Address, Amount, Asset, Network, Timestamp,
+    charter::CharterInForce,
+    policy::{Demand, Destination, Policy, Scope},
+};
+use strongroom_projections::{DESTINATIONS, Row};
+
+use crate::{
+    escape::Markup,
+    format::{
+        Tone, ago, duration, list_amount, network_name, plain, seconds_between, short_address,
+        short_id, state_as, time,
+    },
+    frame::{Page, PageContext},
+    list::ListFilter,
+    policy::{charter, is_based_on, undecided_changes},
+    policy_change::destination_form,
+    policy_text::name_of,
+};
+
+const FILTERS: &[ListFilter] = &[
+    ListFilter::Search("Name or address"),
+    ListFilter::Choice("listed", &[("true", "On the list"), ("false", "Not on the list")]),
+    ListFilter::Choice("sort", &[("newest", "Newest first"), ("label", "By name")]),
+];
+
+#[derive(Template)]
+#[template(path = "destinations.html")]
+struct DestinationsPage {
+    /// How many addresses the policy lists. `None` if the person may not read it.
+    listed: Option<usize>,
+    is_single: bool,
+    /// The networks on which any address can be paid.
+    open_networks: String,
+    is_change_waiting: bool,
+    filter: Markup,
+    is_narrowed: bool,
+    lines: Vec<DestinationLine>,
+    next: Option<String>,
+    form: Option<Markup>,
+}
+
+struct DestinationLine {
+    name: String,
+    network: Network,
+    network_name: String,
+    address: Address,
+    short_address: Markup,
+    is_listed: bool,
+    clients: String,
+    state: Markup,
+    /// `None` unless it still cools off.
+    usable_from: Option<Markup>,
+    paid: Vec<Markup>,
+    added: Option<Markup>,
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let listing = context.list(&DESTINATIONS, FILTERS).await?;
+    let charter = context.may("read-policy").then(|| charter(&context)).transpose()?;
+    let policy = charter.as_ref().map(|charter| &charter.policy);
+    let (open, named): (Vec<&Destination>, Vec<&Destination>) = policy
+        .into_iter()
+        .flat_map(|policy| &policy.destinations)
+        .partition(|destination| destination.address.is_any());
+    let open_networks: Vec<_> = open.iter().map(|any| network_name(any.network)).collect();
+    let changes = undecided_changes(&context).await?;
+    let lines = listing.rows.iter().map(|row| line(&context, charter.as_ref(), row));
+    let page = DestinationsPage {
+        listed: policy.is_some().then_some(named.len()),
+        is_single: named.len() == 1,
+        open_networks: open_networks.join(", "),
+        is_change_waiting: policy
+            .is_some_and(|policy| changes.iter().any(|row| is_based_on(row, policy))),
+        lines: lines.collect::<Result<_, _>>()?,
+        filter: listing.filter,
+        is_narrowed: listing.is_narrowed,
+        next: listing.next,
+        form: policy
+            .filter(|_| context.may("propose-policy-change"))
+            .map(|policy| destination_form(policy, "", None)),
+    };
+    Ok(context.page("Destinations", &page))
+}
+
+fn line(
+    context: &PageContext,
+    charter: Option<&CharterInForce>,
+    row: &Row,
+) -> Result<DestinationLine, Failure> {
+    let network: Network = row.read("network")?;
+    let address: Address = row.read("address")?;
+    let paid: BTreeMap<Asset, Amount> = row.read("paid")?;
+    let paid = paid.into_iter().map(|(asset, sum)| list_amount(&context.tokens, sum, asset));
+    let added_at: Option<Timestamp> = row.read("added_at")?;
+    let is_listed: bool = row.read("listed")?;
+    let mut line = DestinationLine {
+        name: row.get("label").as_str().unwrap_or("No name").to_owned(),
+        network,
+        network_name: network_name(network),
+        short_address: short_address(address.as_str()),
+        address,
+        is_listed,
+        clients: String::new(),
+        state: state_as(Tone::Ended, "Not listed"),
+        usable_from: None,
+        paid: paid.collect(),
+        added: added_at.map(|added_at| ago(added_at, context.now)),
+    };
+    if is_listed {
+        line.state = plain("Listed");
+        if let Some(charter) = charter {
+            add_rules(context, charter, &mut line);
+        }
+    }
+    Ok(line)
+}
+
+/// Adds what the policy's rules say about a listed destination.
+fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut DestinationLine) {
+    let policy = &charter.policy;
+    let Some(destination) = policy.listed(line.network, &line.address) else { return };
+    let dates = charter.destinations_since.get(&line.network);
+    let Some(since) = dates.and_then(|dates| dates.get(&destination.address)) else { return };
+    let usable_at = since.plus_seconds(policy.cooling_off_s());
+    let permitted = scopes(policy, &Demand::Permit, destination);
+    let forbidden = scopes(policy, &Demand::Forbid, destination);
+    let all_payments = Scope {
+        networks: [line.network].into(),
+        destinations: [destination.label.clone()].into(),
+        ..Scope::default()
+    };
+    if permitted.is_empty() || forbidden.iter().any(|scope| scope.covers(&all_payments)) {
+        "Nobody".clone_into(&mut line.clients);
+        line.state = state_as(Tone::Stopped, "Blocked");
+        return;
+    }
+    let exceptions = if forbidden.is_empty() { "" } else { ", with exceptions" };
+    line.clients = format!("{}{exceptions}", clients(context, &permitted));
+    if usable_at > context.now {
+        let left = duration(seconds_between(context.now, usable_at));
+        line.state = state_as(Tone::Waits, &format!("Usable in {left}"));
+        line.usable_from = Some(time(usable_at, context.now));
+    } else {
+        line.state = plain("Usable");
+    }
+}
+
+/// The scopes of the rules with this demand that can apply to a payment to the destination.
+fn scopes<'a>(policy: &'a Policy, demand: &Demand, destination: &Destination) -> Vec<&'a Scope> {
+    let Destination { network, label, .. } = destination;
+    let rules = policy.rules.iter().filter(|rule| rule.demand == *demand);
+    let can_apply = |scope: &&Scope| {
+        (scope.destinations.is_empty() || scope.destinations.contains(label))
+            && (scope.networks.is_empty() || scope.networks.contains(network))
+            && (scope.assets.is_empty() || scope.assets.iter().any(|asset| network.holds(*asset)))
+    };
+    rules.map(|rule| &rule.scope).filter(can_apply).collect()
+}
+
+/// Says whose payments these scopes contain.
+fn clients(context: &PageContext, scopes: &[&Scope]) -> String {
+    let mut names = BTreeSet::new();
+    for scope in scopes {
+        if scope.clients.is_empty() {
+            if scope.classes.is_empty() {
+                return "All clients".to_owned();
+            }
+            names.extend(scope.classes.iter().map(|class| format!("Class {class}")));
+        }
+        for id in scope.clients.iter().map(ToString::to_string) {
+            names.insert(name_of(context, &id).unwrap_or_else(|| format!("…{}", short_id(&id))));
+        }
+    }
+    names.into_iter().collect::<Vec<_>>().join(", ")
+}

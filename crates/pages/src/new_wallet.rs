@@ -1,0 +1,170 @@
+//! `/wallets/new`: a person chooses a network, proposes a key, and creates the wallet when signers have made the key.
+//!
+//! The page remembers nothing. It continues with the newest key that fits the network and has no wallet, so people can
+//! leave while a quorum decides.
+
+use askama::Template;
+use serde::Deserialize;
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{Network, key::Protocol};
+use strongroom_projections::{Filter, KEYS, PROPOSALS, Row, SIGNERS};
+
+use crate::{
+    escape::Markup,
+    format::{name, network_name, time},
+    frame::{Page, PageContext},
+    wallets::key_holders,
+};
+
+/// The signers that are chosen at first. With a fourth as witness, any one can be away.
+const DEFAULT_HOLDERS: usize = 3;
+/// The most keys and signers that are read.
+const MAX_ROWS: u32 = 100;
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct NewWalletQuery {
+    network: Option<Network>,
+}
+
+#[derive(Template)]
+#[template(path = "new-wallet.html")]
+struct NewWallet {
+    /// The networks for which the policy has confirmations. On others, people would approve a key of no use.
+    networks: Vec<NetworkChoice>,
+    chosen: Option<NetworkChoice>,
+    key: Option<SpareKey>,
+    signers: Vec<SignerChoice>,
+    can_propose: bool,
+    can_create: bool,
+}
+
+struct NetworkChoice {
+    id: Network,
+    name: String,
+    protocol: &'static str,
+}
+
+impl NetworkChoice {
+    fn new(id: Network) -> Self {
+        Self { id, name: network_name(id), protocol: Protocol::in_shares(id.signs()).name() }
+    }
+}
+
+struct SignerChoice {
+    id: String,
+    name: Markup,
+    is_default: bool,
+}
+
+/// A key without a wallet.
+struct SpareKey {
+    id: String,
+    proposal: String,
+    holders: String,
+    maker: String,
+    requested: Markup,
+    progress: KeyProgress,
+}
+
+enum KeyProgress {
+    AwaitsApproval,
+    BeingMade,
+    Ready,
+    /// No wallet can use the key, for this reason.
+    Unusable(String),
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let NewWalletQuery { network } = context.query()?;
+    let mut networks: Vec<Network> = context.application.bus().read(|state| {
+        let charter = state.charter.in_force().ok();
+        charter.iter().flat_map(|charter| charter.policy.confirmations.keys().copied()).collect()
+    });
+    networks.retain(|network| !network.has_own_node());
+    let chosen = network.filter(|network| networks.contains(network)).map(NetworkChoice::new);
+    let key = match &chosen {
+        Some(chosen) => spare_key(&context, chosen.protocol).await?,
+        None => None,
+    };
+    let signers = signer_choices(&context).await?;
+    let page = NewWallet {
+        networks: networks.into_iter().map(NetworkChoice::new).collect(),
+        chosen,
+        key,
+        signers,
+        can_propose: context.may("request-key"),
+        can_create: context.may("create-wallet"),
+    };
+    Ok(context.page("New wallet", &page).narrow())
+}
+
+async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<SpareKey>, Failure> {
+    if !context.may("read-keys") || !context.may("read-proposals") {
+        return Ok(None);
+    }
+    let keys = context.newest(&KEYS, Filter::default(), MAX_ROWS).await?;
+    let is_spare = |key: &&Row| key.text("protocol") == protocol && key.get("wallet").is_null();
+    let Some(key) = keys.iter().find(is_spare) else { return Ok(None) };
+    let proposal_id = key.text("proposal");
+    let proposal = context.application.row(&context.caller, &PROPOSALS, proposal_id).await?;
+    Ok(Some(SpareKey {
+        id: key.text("key").to_owned(),
+        proposal: proposal_id.to_owned(),
+        holders: key_holders(key),
+        maker: context.person(key.text("maker")),
+        requested: time(key.read("requested_at")?, context.now),
+        progress: progress(key.text("state"), proposal.text("state"), key.text("reason")),
+    }))
+}
+
+fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress {
+    match (key_state, proposal_state) {
+        ("active", _) => KeyProgress::Ready,
+        ("awaiting-approval", "open") => KeyProgress::AwaitsApproval,
+        ("awaiting-approval", "approved" | "fulfilled") | ("being-made" | "unproven", _) => {
+            KeyProgress::BeingMade
+        }
+        ("awaiting-approval", _) => {
+            KeyProgress::Unusable(format!("Its proposal is {proposal_state}."))
+        }
+        _ => KeyProgress::Unusable(format!("Its state is “{key_state}”. {reason}")),
+    }
+}
+
+/// The signers that can hold a share, by their names.
+async fn signer_choices(context: &PageContext) -> Result<Vec<SignerChoice>, Failure> {
+    if !context.may("read-signers") {
+        return Ok(Vec::new());
+    }
+    let mut rows = context.newest(&SIGNERS, Filter::default(), MAX_ROWS).await?;
+    rows.retain(|row| {
+        let is_set = |column: &str| row.get(column).as_bool() == Some(true);
+        !is_set("offline") && !is_set("retired") && row.get("quarantined_by").is_null()
+    });
+    // Signers without a name stay in the order in which they were enrolled.
+    rows.reverse();
+    rows.sort_by(|left, right| left.text("label").cmp(right.text("label")));
+    let choices = rows.iter().enumerate().map(|(index, row)| SignerChoice {
+        id: row.text("signer").to_owned(),
+        name: name(row.text("label"), row.text("signer")),
+        is_default: index < DEFAULT_HOLDERS,
+    });
+    Ok(choices.collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn nobody_waits_for_a_key_that_will_never_be_made() {
+        let is_unusable = |key_state, proposal_state| {
+            matches!(progress(key_state, proposal_state, ""), KeyProgress::Unusable(_))
+        };
+        assert!(is_unusable("awaiting-approval", "rejected"));
+        assert!(is_unusable("failed", "fulfilled"));
+        assert!(is_unusable("quarantined", "fulfilled"));
+        assert!(!is_unusable("awaiting-approval", "open"));
+    }
+}

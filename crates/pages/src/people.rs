@@ -1,0 +1,354 @@
+//! `/people` and `/people/{id}`: who can do what, and the forms that propose changes of it.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_api::{
+    application::{
+        ContactView,
+        views::{MachineView, PersonView},
+    },
+    failure::Failure,
+    rest::{Id, Problem},
+};
+use strongroom_domain::{
+    PersonId, State,
+    approval_key::ApprovalKey,
+    charter::{PeopleChange, Role},
+    proposal::{Proposal, Subject},
+};
+
+use crate::{
+    escape::{Markup, markup},
+    format::{Tone, address, copyable_id, link, name, plain, state, state_as, time_left, words},
+    frame::{Page, PageContext},
+};
+
+/// The most changes that a page lists.
+const MAX_CHANGES: usize = 100;
+
+/// The roles that a person can have, each with a verb and what it means.
+const ROLES: [(Role, &str, &str); 9] = [
+    (Role::Viewer, "read", "See everything about funds, and change nothing"),
+    (Role::Initiator, "request", "Ask for withdrawals and changes"),
+    (Role::Approver, "approve", "Answer for the groups below"),
+    (Role::Officer, "freeze", "Stop withdrawals at once, but release nothing"),
+    (Role::Compliance, "decide for compliance", "About held payments and clients"),
+    (Role::KeyCustodian, "keep keys", "Take part in making keys and backups"),
+    (Role::Auditor, "audit", "Read everything, also proofs"),
+    (Role::Regulator, "supervise", "Read what a supervisor may read"),
+    (Role::Administrator, "run the system", "Without a say over funds"),
+];
+
+#[derive(Template)]
+#[template(path = "people.html")]
+struct PeoplePage {
+    human_count: usize,
+    program_count: usize,
+    /// The names of the approvers who have no approval key.
+    keyless: Vec<Markup>,
+    lines: Vec<PersonLine>,
+    machines: Vec<MachineLine>,
+    changes: Vec<WaitingChange>,
+    /// The stored names and addresses of people who have left, or whose invitation wasn't approved.
+    leftovers: Vec<ContactView>,
+    can_propose: bool,
+    rights: Markup,
+    quorum: String,
+}
+
+#[derive(Template)]
+#[template(path = "person.html")]
+struct PersonPage {
+    line: PersonLine,
+    id: Markup,
+    is_program: bool,
+    /// Whether the person also signs in at the compliance server.
+    is_compliance: bool,
+    keys: Vec<KeyLine>,
+    /// The key that the link to this page asks to propose.
+    offered_key: Option<KeyLine>,
+    changes: Vec<WaitingChange>,
+    /// The stored name. Empty if there is none.
+    name: String,
+    /// Empty if there is none, or if the caller may not read it.
+    email: String,
+    editable: EditableContact,
+    can_propose: bool,
+    rights: Markup,
+    quorum: String,
+}
+
+/// The parts of a person's contact that the caller may set.
+enum EditableContact {
+    NameAndEmail,
+    Email,
+    Nothing,
+}
+
+struct PersonLine {
+    id: String,
+    name: Markup,
+    roles: String,
+    groups: String,
+    key_count: usize,
+    status: Markup,
+}
+
+struct MachineLine {
+    id: Markup,
+    roles: String,
+    left: Markup,
+}
+
+struct KeyLine {
+    kind: &'static str,
+    public: Markup,
+    /// The change that adds or removes the key, as JSON.
+    question: String,
+}
+
+/// An open proposal about a person.
+struct WaitingChange {
+    person: PersonId,
+    title: Markup,
+    name: String,
+    maker: String,
+    left: Markup,
+}
+
+/// The checkboxes for roles and groups.
+#[derive(Template)]
+#[template(path = "rights.html")]
+struct RightsFields {
+    /// What the names of the fields begin with.
+    prefix: &'static str,
+    roles: Vec<RoleChoice>,
+    groups: Vec<GroupChoice>,
+}
+
+struct GroupChoice {
+    name: String,
+    is_checked: bool,
+}
+
+struct RoleChoice {
+    value: &'static str,
+    verb: String,
+    meaning: &'static str,
+    is_checked: bool,
+}
+
+#[derive(Deserialize)]
+struct PersonQuery {
+    /// An approval key as JSON. `/passkey` gives such a link to people who may not propose their own key.
+    key: Option<String>,
+}
+
+pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
+    let everybody = context.application.people().await?;
+    let mut people = everybody.people;
+    people.sort_by_key(|person| (person.name.is_none(), person.name.clone()));
+    let changes = waiting_changes(&context, None);
+    let mut leftovers = Vec::new();
+    if context.may("set-contact") && context.may("read-contacts") {
+        leftovers = context.application.contacts(&context.caller).await?;
+        leftovers.retain(|contact| people.iter().all(|person| person.person != contact.person));
+        leftovers.retain(|contact| {
+            changes.iter().all(|change| change.person.to_string() != contact.person)
+        });
+    }
+    let keyless = people.iter().filter(|person| lacks_key(person));
+    let page = PeoplePage {
+        human_count: people.iter().filter(|person| !person.program).count(),
+        program_count: people.iter().filter(|person| person.program).count(),
+        keyless: keyless.map(person_name).collect(),
+        lines: people.iter().map(line).collect(),
+        machines: everybody
+            .machines
+            .iter()
+            .map(|machine| machine_line(&context, machine))
+            .collect(),
+        changes,
+        leftovers,
+        can_propose: context.may("propose-people"),
+        rights: rights_fields(&context, None),
+        quorum: quorum(&context),
+    };
+    Ok(context.page("People", &page))
+}
+
+pub(super) async fn person(context: PageContext, Id(id): Id<PersonId>) -> Result<Page, Problem> {
+    let people = context.application.people().await?.people;
+    let person = people.into_iter().find(|person| person.person == id.to_string());
+    let person = person.ok_or_else(|| Failure::NotFound { what: "person", id: id.to_string() })?;
+    // Only administrators get the addresses of others.
+    let mut contacts = Vec::new();
+    if context.may("read-contacts") {
+        contacts = context.application.contacts(&context.caller).await?;
+    }
+    let contact = contacts.into_iter().find(|contact| contact.person == person.person);
+    let editable = if context.may("set-contact") {
+        EditableContact::NameAndEmail
+    } else if id == context.caller.person && context.may("set-own-email") {
+        EditableContact::Email
+    } else {
+        EditableContact::Nothing
+    };
+    // A key that the charter has already isn't offered again.
+    let keys = approval_keys(&person);
+    let offered_key = offered_key(&context)?.filter(|key| !keys.contains(key));
+    let removable = |key: &ApprovalKey| {
+        key_line(key, &PeopleChange::RemoveKey { person: id, key: key.public().clone() })
+    };
+    let page = PersonPage {
+        line: line(&person),
+        id: copyable_id(&person.person),
+        is_program: person.program,
+        is_compliance: has_role(&person, Role::Compliance),
+        keys: keys.iter().map(removable).collect(),
+        offered_key: offered_key
+            .map(|key| key_line(&key, &PeopleChange::AddKey { person: id, key: key.clone() })),
+        changes: waiting_changes(&context, Some(id)),
+        name: person.name.clone().unwrap_or_default(),
+        email: contact.and_then(|contact| contact.email).unwrap_or_default(),
+        editable,
+        can_propose: context.may("propose-people"),
+        rights: rights_fields(&context, Some(&person)),
+        quorum: quorum(&context),
+    };
+    Ok(context.page(person.name.as_deref().unwrap_or("Person"), &page).narrow())
+}
+
+fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, Failure> {
+    let Some(text) = context.query::<PersonQuery>()?.key else { return Ok(None) };
+    let reason = "the key in this link is incomplete: ask the person for the whole link";
+    serde_json::from_str(&text).map(Some).map_err(|_syntax| Failure::Malformed(reason.to_owned()))
+}
+
+fn key_line(key: &ApprovalKey, change: &PeopleChange) -> KeyLine {
+    let public = address(&key.public().to_string());
+    KeyLine { kind: key.kind(), public, question: json!(change).to_string() }
+}
+
+fn approval_keys(person: &PersonView) -> Vec<ApprovalKey> {
+    serde_json::from_value(person.approval_keys.clone()).unwrap_or_default()
+}
+
+fn has_role(person: &PersonView, role: Role) -> bool {
+    person.roles.iter().any(|name| name == role.name())
+}
+
+fn lacks_key(person: &PersonView) -> bool {
+    has_role(person, Role::Approver) && approval_keys(person).is_empty()
+}
+
+fn person_name(person: &PersonView) -> Markup {
+    name(person.name.as_deref().unwrap_or_default(), &person.person)
+}
+
+/// Such as `Request, approve`.
+fn role_verbs(roles: &[String]) -> String {
+    let verbs = roles.iter().map(|name| {
+        let row = ROLES.iter().find(|(role, ..)| role.name() == name.as_str());
+        row.map_or(name.as_str(), |(_, verb, _)| *verb)
+    });
+    words(&verbs.collect::<Vec<_>>().join(", "))
+}
+
+fn line(person: &PersonView) -> PersonLine {
+    let status = if person.invited {
+        state_as(Tone::Waits, if person.has_passkey { "Invited again" } else { "Invited" })
+    } else if lacks_key(person) {
+        state_as(Tone::Held, "Can’t approve")
+    } else if person.program {
+        plain("Program")
+    } else if person.has_passkey {
+        state("active")
+    } else {
+        plain("No passkey")
+    };
+    PersonLine {
+        id: person.person.clone(),
+        name: person_name(person),
+        roles: role_verbs(&person.roles),
+        groups: if person.groups.is_empty() { "–".to_owned() } else { person.groups.join(", ") },
+        key_count: approval_keys(person).len(),
+        status,
+    }
+}
+
+fn machine_line(context: &PageContext, machine: &MachineView) -> MachineLine {
+    MachineLine {
+        id: copyable_id(&machine.machine),
+        roles: role_verbs(&machine.roles),
+        left: time_left(&machine.expires_at, context.now),
+    }
+}
+
+/// Returns the open proposals about one person, or about anybody. Callers who may not read proposals get only their own.
+fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<WaitingChange> {
+    let may_read = context.may("read-proposals");
+    context.application.bus().read(|state| {
+        let proposals = state.open_proposals.iter();
+        let readable = proposals.filter(|(maker, _)| may_read || *maker == context.caller.person);
+        let changes = readable.filter_map(|(maker, id)| {
+            let Proposal::Open(answers) = state.proposals.get(id)? else { return None };
+            let Subject::People(change) = &answers.opened.subject else { return None };
+            let person = change.person()?;
+            let expires_at = answers.opened.expires_at;
+            if expires_at <= context.now || only_about.is_some_and(|wanted| wanted != person) {
+                return None;
+            }
+            let title = words(change.name());
+            Some(WaitingChange {
+                person,
+                title: if may_read {
+                    link(&format!("/approvals/{id}"), &title)
+                } else {
+                    plain(&title)
+                },
+                name: context.person(&person.to_string()),
+                maker: context.person(&maker.to_string()),
+                left: time_left(&expires_at.to_string(), context.now),
+            })
+        });
+        changes.take(MAX_CHANGES).collect()
+    })
+}
+
+/// Returns the fields with a person's present rights, or those for a new person.
+fn rights_fields(context: &PageContext, person: Option<&PersonView>) -> Markup {
+    let roles = ROLES.into_iter().map(|(role, verb, meaning)| RoleChoice {
+        value: role.name(),
+        verb: words(verb),
+        meaning,
+        is_checked: person.map_or(role == Role::Viewer, |person| has_role(person, role)),
+    });
+    let groups = context.application.bus().read(group_names).into_iter().map(|name| GroupChoice {
+        is_checked: person.is_some_and(|person| person.groups.contains(&name)),
+        name,
+    });
+    let prefix = if person.is_some() { "change-rights." } else { "" };
+    markup(&RightsFields { prefix, roles: roles.collect(), groups: groups.collect() })
+}
+
+/// The groups that have a member, or that the policy names.
+fn group_names(state: &State) -> BTreeSet<String> {
+    let Ok(charter) = state.charter.in_force() else { return BTreeSet::new() };
+    let with_members = charter.people.values().flat_map(|person| &person.groups);
+    with_members.chain(charter.policy.groups()).map(ToString::to_string).collect()
+}
+
+/// Says who must approve a change of people, such as `2 of treasury and 1 of board`.
+fn quorum(context: &PageContext) -> String {
+    context.application.bus().read(|state| {
+        let Ok(charter) = state.charter.in_force() else { return String::new() };
+        let requirements = charter.governance.people.iter().map(|requirement| {
+            format!("{} of the group “{}”", requirement.approvals, requirement.group)
+        });
+        requirements.collect::<Vec<_>>().join(" and ")
+    })
+}

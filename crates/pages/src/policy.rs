@@ -1,0 +1,252 @@
+//! `/policy`: the rules in force, the changes that wait, and the last changes.
+
+use askama::Template;
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_domain::{
+    Timestamp, charter::CharterInForce, policy::Policy, proposal::Subject, statement::policy_facts,
+};
+use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
+
+use crate::{
+    approvals::agreed,
+    escape::{Markup, markup},
+    format::{Tone, ago, notice, plain, time, time_left},
+    frame::{Page, PageContext},
+    policy_change::value_form,
+    policy_text::{DESTINATION_FACT, capitalised, differences, readable},
+};
+
+/// The most proposals that are read in each state. Each contains a whole policy.
+const MAX_PROPOSALS: u32 = 10;
+/// How many of the newest policies are read.
+const RECENT_POLICIES: u32 = 4;
+
+/// The titles under which rules stand, with their kinds. A kind that isn't named here stands under [`OTHER_RULES`].
+const TOPICS: [(&str, &[&str]); 4] = [
+    ("Who must approve a withdrawal", &["tiers", "approvals", "maker-not-checker"]),
+    ("Where money can go", &["permit", "forbid", "allowlist", "own-wallets", "cleared"]),
+    ("How much", &["velocity", "fee-cap", "wallet-ceiling"]),
+    ("When", &["hours", "delay"]),
+];
+const OTHER_RULES: &str = "Other rules";
+
+#[derive(Template)]
+#[template(path = "policy.html")]
+struct PolicyPage {
+    version: u32,
+    since: Option<Markup>,
+    topics: Vec<RuleTopic>,
+    /// What the policy says besides its rules and destinations.
+    settings: Vec<PolicySentence>,
+    /// How many changes can still come into force.
+    waiting: usize,
+    /// Whether more may wait than were read.
+    is_more: bool,
+    proposed: Vec<ProposedPolicy>,
+    form: Option<Markup>,
+    earlier: Vec<EnactedPolicy>,
+}
+
+struct RuleTopic {
+    title: &'static str,
+    rules: Vec<PolicySentence>,
+}
+
+struct PolicySentence {
+    name: String,
+    text: String,
+}
+
+struct ProposedPolicy {
+    id: String,
+    title: &'static str,
+    progress: Markup,
+    differences: Markup,
+    maker: String,
+    opened: Markup,
+    is_to_answer: bool,
+}
+
+struct EnactedPolicy {
+    version: u32,
+    since: Markup,
+    entry: Markup,
+    /// The officer who made it stricter. `None` if a quorum approved it.
+    officer: Option<String>,
+    differences: Markup,
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let policy = charter(&context)?.policy;
+    let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
+    let row_in_force = recent.iter().find(|row| *row.get("version") == policy.version);
+    let since = row_in_force.map(|row| row.read::<Timestamp>("in_force_since"));
+    let since = since.transpose().map_err(Failure::from)?;
+    let mut rows = undecided_changes(&context).await?;
+    let waiting = rows.iter().filter(|row| is_based_on(row, &policy)).count();
+    let is_more = u32::try_from(rows.len()).is_ok_and(|count| count >= MAX_PROPOSALS);
+    rows.extend(failed_changes(&context, since.unwrap_or(context.now)).await?);
+    let mut proposed = Vec::new();
+    for row in &rows {
+        proposed.push(proposed_policy(&context, row, &policy).await?);
+    }
+    let (topics, settings) = sentences(&context, &policy);
+    let page = PolicyPage {
+        version: policy.version,
+        since: since.map(|since| time(since, context.now)),
+        topics,
+        settings,
+        waiting,
+        is_more: is_more && waiting > 0,
+        proposed,
+        form: context.may("propose-policy-change").then(|| value_form(&policy, "", None)),
+        earlier: enacted_policies(&context, &recent)?,
+    };
+    Ok(context.page("Policy", &page))
+}
+
+pub(super) fn charter(context: &PageContext) -> Result<CharterInForce, Failure> {
+    Ok(context.application.bus().read(|state| state.charter.in_force().cloned())?)
+}
+
+/// The rules under their titles, and the policy's other facts.
+fn sentences(context: &PageContext, policy: &Policy) -> (Vec<RuleTopic>, Vec<PolicySentence>) {
+    let mut facts = policy_facts(policy);
+    let titles = TOPICS.into_iter().map(|(title, _)| title).chain([OTHER_RULES]);
+    let mut topics: Vec<_> = titles.map(|title| RuleTopic { title, rules: Vec::new() }).collect();
+    for rule in &policy.rules {
+        let kind = rule.demand.kind().id();
+        let fact = facts.remove(&format!("rule {}", rule.id)).unwrap_or_default();
+        let fact = fact.strip_suffix(&format!(" ({kind})")).unwrap_or(&fact);
+        let text = capitalised(&readable(context, policy, fact));
+        let place = TOPICS.iter().position(|(_, kinds)| kinds.contains(&kind));
+        if let Some(topic) = topics.get_mut(place.unwrap_or(TOPICS.len())) {
+            topic.rules.push(PolicySentence { name: rule.id.to_string(), text });
+        }
+    }
+    topics.retain(|topic| !topic.rules.is_empty());
+    facts.retain(|name, _| !name.starts_with(DESTINATION_FACT));
+    let settings = facts.iter().map(|(name, fact)| PolicySentence {
+        name: capitalised(name),
+        text: readable(context, policy, fact),
+    });
+    (topics, settings.collect())
+}
+
+/// Whether the proposal was made from this policy. Only then can it follow it.
+pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
+    *proposal.get("policy_version") == policy.version
+}
+
+/// The proposed policies that wait for their delay or for approvals. Empty if the person may not read proposals.
+pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, Failure> {
+    let mut rows = Vec::new();
+    if context.may("read-proposals") {
+        for state_name in ["approved", "open"] {
+            let mut filter = Filter::equals("kind", "policy-change");
+            filter.cells.push(("state", state_name.into()));
+            rows.extend(context.newest(&PROPOSALS, filter, MAX_PROPOSALS).await?);
+        }
+    }
+    Ok(rows)
+}
+
+/// The changes whose approvals became void since then. They are shown, so that nobody believes that they are in force.
+async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, Failure> {
+    if !context.may("read-proposals") {
+        return Ok(Vec::new());
+    }
+    let filter = Filter::equals("kind", "policy-change");
+    let mut rows = context.newest(&PROPOSALS, filter, MAX_PROPOSALS).await?;
+    rows.retain(|row| {
+        row.text("state") == "burnt"
+            && row.read::<Timestamp>("changed_at").is_ok_and(|burnt_at| burnt_at >= since)
+    });
+    Ok(rows)
+}
+
+async fn proposed_policy(
+    context: &PageContext,
+    row: &Row,
+    in_force: &Policy,
+) -> Result<ProposedPolicy, Failure> {
+    let (title, progress) = match row.text("state") {
+        "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&agreed(row))),
+        "approved" if is_based_on(row, in_force) => {
+            let approved_at: Timestamp = row.read("changed_at")?;
+            let in_force_at = approved_at.plus_seconds(row.read("delay_s")?);
+            (
+                "Approved. Officers can still veto it",
+                time_left(&in_force_at.to_string(), context.now),
+            )
+        }
+        _ => ("Won’t come into force", plain(row.text("reason"))),
+    };
+    Ok(ProposedPolicy {
+        id: row.text("proposal").to_owned(),
+        title,
+        progress,
+        differences: proposal_differences(context, row).await?,
+        maker: context.person(row.text("maker")),
+        opened: ago(row.read("opened_at")?, context.now),
+        is_to_answer: context.waits_for_me(row) && is_based_on(row, in_force),
+    })
+}
+
+#[derive(Template)]
+#[template(ext = "html", source = "{{ warning }}{{ differences }}")]
+struct OvertakenChange {
+    warning: Markup,
+    differences: Markup,
+}
+
+/// Says what a row of `PROPOSALS` changes in the policy from which it was made, and warns if another change came first.
+/// Empty for other kinds of proposals.
+pub(crate) async fn proposal_differences(
+    context: &PageContext,
+    proposal: &Row,
+) -> Result<Markup, Failure> {
+    if proposal.text("kind") != "policy-change" || !context.may("read-policy") {
+        return Ok(plain(""));
+    }
+    let Subject::PolicyChange(proposed) = proposal.read::<Subject>("subject")? else {
+        return Ok(plain(""));
+    };
+    let in_force = charter(context)?.policy;
+    if is_based_on(proposal, &in_force) {
+        return Ok(differences(context, &in_force, &proposed));
+    }
+    // Compared with the policy in force, it would seem to undo the change that came first.
+    let recent = context.newest(&POLICIES, Filter::default(), RECENT_POLICIES).await?;
+    let base = recent.iter().find(|row| row.get("version") == proposal.get("policy_version"));
+    let base = base.map(|row| row.read::<Policy>("policy")).transpose()?;
+    let differences = base.map_or_else(|| plain(""), |base| differences(context, &base, &proposed));
+    if !["open", "approved", "burnt"].contains(&proposal.text("state")) {
+        return Ok(differences);
+    }
+    let advice = format!(
+        "This was made from policy {}, and policy {} is in force, so approving it changes nothing. \
+         Propose it again if it is still wanted.",
+        proposal.get("policy_version"),
+        in_force.version
+    );
+    let warning = notice(Tone::Held, "Another change came first.", &advice);
+    Ok(markup(&OvertakenChange { warning, differences }))
+}
+
+/// What each policy changed in the one before it. `recent` begins with the newest.
+fn enacted_policies(context: &PageContext, recent: &[Row]) -> Result<Vec<EnactedPolicy>, Failure> {
+    let mut enacted = Vec::new();
+    for (row, previous_row) in recent.iter().zip(recent.iter().skip(1)) {
+        let policy: Policy = row.read("policy")?;
+        let previous: Policy = previous_row.read("policy")?;
+        enacted.push(EnactedPolicy {
+            version: policy.version,
+            since: time(row.read("in_force_since")?, context.now),
+            entry: context.entry(row.position()),
+            officer: row.get("officer").as_str().map(|id| context.person(id)),
+            differences: differences(context, &previous, &policy),
+        });
+    }
+    Ok(enacted)
+}

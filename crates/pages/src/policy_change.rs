@@ -1,0 +1,346 @@
+//! `/policy/change`: applies edits to the policy in force, shows what would differ, and proposes the result. The edits
+//! are in the URL, so the server keeps no draft. Several can be collected, because of all proposals that are made from
+//! one policy only one can come into force.
+
+use askama::Template;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use strongroom_api::{application::canonicalise, failure::Failure, rest::Problem};
+use strongroom_domain::{
+    Address, Network,
+    charter::CharterInForce,
+    policy::{Destination, Label, Policy, PolicyRule, RuleText, Scope},
+};
+use uuid::Uuid;
+
+use crate::{
+    escape::{Markup, markup},
+    format::{duration, network_name},
+    frame::{Page, PageContext},
+    policy::{charter, is_based_on, undecided_changes},
+    policy_text::differences,
+};
+
+/// The most edits in one proposal. The whole policy is checked after each.
+const MAX_EDITS: usize = 20;
+
+/// What somebody has sent with one of the forms.
+#[derive(Serialize, Deserialize)]
+#[serde(untagged)]
+pub(super) enum PolicyEdit {
+    SetValue { setting: String, value: String },
+    AddDestination { name: String, network: Network, address: String },
+    RemoveDestination { network: Network, remove: String },
+}
+
+#[derive(Deserialize)]
+struct EarlierEdits {
+    /// A list of [`PolicyEdit`], as JSON.
+    #[serde(default)]
+    earlier: String,
+}
+
+/// A number, an amount or a time in a rule.
+struct RuleValue {
+    /// The rule's id, and then a JSON pointer into [`file_form`].
+    key: String,
+    /// Such as `amounts: steps 1 up to`.
+    title: String,
+    current: String,
+}
+
+#[derive(Template)]
+#[template(path = "policy-change.html")]
+struct PolicyChangePage {
+    version: u32,
+    /// Why an edit was left out.
+    errors: Vec<String>,
+    /// `None` if nothing differs.
+    differences: Option<Markup>,
+    /// The proposed policy, as JSON.
+    question: String,
+    /// Whether a destination is removed on a network on which any address can be paid.
+    is_still_payable: bool,
+    /// Whether another proposal that was made from the policy in force waits.
+    has_rival: bool,
+    quorum: String,
+    delay: Option<String>,
+    /// How long a new destination waits. `None` if none is added, or if it needn't wait.
+    cooling_off: Option<String>,
+    may_propose: bool,
+    value_form: Markup,
+    destination_form: Markup,
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let charter = charter(&context)?;
+    let in_force = &charter.policy;
+    let mut policy = Policy { version: in_force.version.saturating_add(1), ..in_force.clone() };
+    let mut applied = Vec::new();
+    let mut errors = Vec::new();
+    let mut refused = None;
+    // An edit that fails leaves the others as they are, and returns to its form.
+    for edit in requested_edits(&context)? {
+        match edited(&charter, &policy, &edit) {
+            Ok(next) => {
+                policy = next;
+                applied.push(edit);
+            }
+            Err(error) => {
+                errors.push(error.to_string());
+                refused = Some(edit);
+            }
+        }
+    }
+    let differs = policy.rules != in_force.rules || policy.destinations != in_force.destinations;
+    let adds = applied.iter().any(|edit| matches!(edit, PolicyEdit::AddDestination { .. }));
+    let quorum: Vec<_> = charter.governance.policy.iter().map(ToString::to_string).collect();
+    let wait = |seconds: u64| (seconds > 0).then(|| duration(seconds));
+    let rivals = undecided_changes(&context).await?;
+    let earlier = json!(applied).to_string();
+    let page = PolicyChangePage {
+        version: in_force.version,
+        errors,
+        differences: differs.then(|| differences(&context, in_force, &policy)),
+        question: json!(policy).to_string(),
+        is_still_payable: applied.iter().any(|edit| removes_in_vain(&policy, edit)),
+        has_rival: rivals.iter().any(|row| is_based_on(row, in_force)),
+        quorum: quorum.join(" and "),
+        delay: wait(charter.governance.policy_delay_s),
+        cooling_off: wait(policy.cooling_off_s()).filter(|_| adds),
+        may_propose: context.may("propose-policy-change"),
+        value_form: value_form(&policy, &earlier, refused.as_ref()),
+        destination_form: destination_form(&policy, &earlier, refused.as_ref()),
+    };
+    Ok(context.page("Change the policy", &page).narrow())
+}
+
+/// The earlier edits, and then that of the form which was sent.
+fn requested_edits(context: &PageContext) -> Result<Vec<PolicyEdit>, Failure> {
+    let EarlierEdits { earlier } = context.query()?;
+    let list = if earlier.is_empty() { "[]" } else { earlier.as_str() };
+    let mut edits: Vec<PolicyEdit> = serde_json::from_str(list)
+        .map_err(|_| malformed("the link is damaged: begin again on the page Policy"))?;
+    edits.extend(context.query::<PolicyEdit>().ok());
+    if edits.len() > MAX_EDITS {
+        let reason = format!("a proposal from this page can have {MAX_EDITS} changes: go back");
+        return Err(malformed(reason));
+    }
+    Ok(edits)
+}
+
+fn malformed(reason: impl Into<String>) -> Failure {
+    Failure::Malformed(reason.into())
+}
+
+/// Returns the policy after the edit, checked as the API checks it when it is proposed.
+fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Result<Policy, Failure> {
+    let mut next = policy.clone();
+    match edit {
+        PolicyEdit::SetValue { setting, value } => {
+            let has_setting = |rule: &&mut PolicyRule| {
+                rule_values(rule, policy).iter().any(|own| own.key == *setting)
+            };
+            let rule = next.rules.iter_mut().find(has_setting);
+            let rule = rule.ok_or_else(|| malformed("no rule has this value: choose another"))?;
+            *rule = with_value(rule, policy, setting, value.trim())?;
+        }
+        PolicyEdit::AddDestination { name, network, address } => {
+            let label = Label::try_from(name.trim().to_owned());
+            let label = label.map_err(|error| malformed(error.to_string()))?;
+            let address = address.trim().parse::<Address>();
+            let address = address.map_err(|error| Failure::Address(error.to_string()))?;
+            // One word in this field must not open a whole network.
+            if address.is_any() {
+                return Err(malformed("`any` would allow every address: enter one address"));
+            }
+            next.destinations.push(Destination { network: *network, address, label });
+            canonicalise(&mut next)?;
+        }
+        PolicyEdit::RemoveDestination { network, remove } => {
+            next.destinations
+                .retain(|listed| listed.network != *network || listed.address.as_str() != remove);
+        }
+    }
+    if next == *policy {
+        return Err(malformed("the policy says that already, so nothing would change"));
+    }
+    charter.check_next_policy(&next)?;
+    Ok(next)
+}
+
+fn removes_in_vain(policy: &Policy, edit: &PolicyEdit) -> bool {
+    let PolicyEdit::RemoveDestination { network, .. } = edit else { return false };
+    policy.destinations.iter().any(|listed| listed.network == *network && listed.address.is_any())
+}
+
+/// The rule as a policy file has it. Of its scope it has only the threshold, because the rest are names.
+fn file_form(rule: &PolicyRule, policy: &Policy) -> Value {
+    let scope = Scope { over: rule.scope.over, ..Scope::default() };
+    json!(RuleText::write(&PolicyRule { scope, ..rule.clone() }, policy))
+}
+
+/// Finds everything in a rule that begins with a digit and is no id, whatever the kind of the rule.
+fn rule_values(rule: &PolicyRule, policy: &Policy) -> Vec<RuleValue> {
+    let mut values = Vec::new();
+    for (name, part) in file_form(rule, policy).as_object().into_iter().flatten() {
+        // The rule's own id says enough about its kind.
+        let is_kind = part.is_object();
+        let words = if is_kind { String::new() } else { format!(" {}", name.replace('-', " ")) };
+        if name != "id" {
+            let title = format!("{}:{words}", rule.id);
+            add_values(&mut values, part, format!("{}/{name}", rule.id), title);
+        }
+    }
+    values
+}
+
+fn add_values(values: &mut Vec<RuleValue>, part: &Value, key: String, title: String) {
+    match part {
+        Value::Object(fields) => {
+            for (name, field) in fields {
+                let title = format!("{title} {}", name.replace('-', " "));
+                add_values(values, field, format!("{key}/{name}"), title);
+            }
+        }
+        Value::Array(items) => {
+            for (index, item) in items.iter().enumerate() {
+                let title = format!("{title} {}", index.saturating_add(1));
+                add_values(values, item, format!("{key}/{index}"), title);
+            }
+        }
+        Value::Number(number) => values.push(RuleValue { key, title, current: number.to_string() }),
+        Value::String(text) => {
+            let is_id = Uuid::parse_str(text).is_ok();
+            if !is_id && text.starts_with(|first: char| first.is_ascii_digit()) {
+                values.push(RuleValue { key, title, current: text.clone() });
+            }
+        }
+        Value::Null | Value::Bool(_) => {}
+    }
+}
+
+/// Replaces the value with this key, and reads the rule as if it came from a policy file.
+fn with_value(
+    rule: &PolicyRule,
+    policy: &Policy,
+    key: &str,
+    typed: &str,
+) -> Result<PolicyRule, Failure> {
+    let mut form = file_form(rule, policy);
+    let place =
+        key.strip_prefix(&rule.id.to_string()).and_then(|pointer| form.pointer_mut(pointer));
+    let place = place.ok_or_else(|| malformed("the rule has no such value: choose another"))?;
+    *place = match place.as_str() {
+        Some(current) => Value::from(with_unit_of(current, typed)?),
+        None => json!(typed.parse::<u64>().map_err(|_| malformed("write a whole number"))?),
+    };
+    let text: RuleText =
+        serde_json::from_value(form).map_err(|error| malformed(error.to_string()))?;
+    let mut changed = text.read(policy).map_err(|error| malformed(error.to_string()))?;
+    changed.scope = Scope { over: changed.scope.over, ..rule.scope.clone() };
+    Ok(changed)
+}
+
+/// Keeps the unit of `5 bitcoin/btc` or `2 of treasury`. A limit in another asset would leave this one without a limit.
+fn with_unit_of(current: &str, typed: &str) -> Result<String, Failure> {
+    let is_number = |text: &str| text.bytes().all(|byte| byte.is_ascii_digit() || byte == b'.');
+    let Some((_, unit)) = current.split_once(' ').filter(|(number, _)| is_number(number)) else {
+        return Ok(typed.to_owned());
+    };
+    let number = typed.strip_suffix(unit).unwrap_or(typed).trim_end();
+    if !is_number(number) {
+        let reason =
+            format!("`{typed}` is no number: write it without commas, and without `{unit}`");
+        return Err(malformed(reason));
+    }
+    Ok(format!("{number} {unit}"))
+}
+
+#[derive(Template)]
+#[template(path = "policy-value-form.html")]
+struct ValueForm<'a> {
+    earlier: &'a str,
+    values: Vec<RuleValue>,
+    setting: String,
+    typed: &'a str,
+}
+
+/// The form that changes one value. It passes the `earlier` edits on, and shows again what was `refused`.
+pub(super) fn value_form(policy: &Policy, earlier: &str, refused: Option<&PolicyEdit>) -> Markup {
+    let values = policy.rules.iter().flat_map(|rule| rule_values(rule, policy)).collect();
+    let mut form = ValueForm { earlier, values, setting: String::new(), typed: "" };
+    if let Some(PolicyEdit::SetValue { setting, value }) = refused {
+        form.setting.clone_from(setting);
+        form.typed = value;
+    }
+    markup(&form)
+}
+
+#[derive(Template)]
+#[template(path = "destination-form.html")]
+struct DestinationForm<'a> {
+    earlier: &'a str,
+    networks: Vec<NetworkOption>,
+    name: &'a str,
+    address: &'a str,
+}
+
+struct NetworkOption {
+    network: Network,
+    name: String,
+    is_chosen: bool,
+}
+
+/// The form that adds a destination, with the same parameters as [`value_form`].
+pub(super) fn destination_form(
+    policy: &Policy,
+    earlier: &str,
+    refused: Option<&PolicyEdit>,
+) -> Markup {
+    let mut form = DestinationForm { earlier, networks: Vec::new(), name: "", address: "" };
+    let mut chosen = None;
+    if let Some(PolicyEdit::AddDestination { name, network, address }) = refused {
+        form.name = name;
+        form.address = address;
+        chosen = Some(*network);
+    }
+    // On other networks no payment would become final.
+    form.networks.extend(policy.confirmations.keys().map(|&network| NetworkOption {
+        network,
+        name: network_name(network),
+        is_chosen: chosen == Some(network),
+    }));
+    markup(&form)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn one_value_of_a_rule_changes_and_nothing_else() {
+        let most = json!({ "amount": { "asset": "bitcoin/btc", "units": "100000000" } });
+        let mut expected = json!({
+            "id": "1-day", "scope": { "destinations": ["7 Seas"] },
+            "demand": { "velocity": { "window_s": 86_400, "per": "client", "most": most } },
+        });
+        let policy: Policy = serde_json::from_value(json!({
+            "version": 1, "destinations": [], "rules": [expected], "confirmations": {},
+            "proposal_lifetime_s": 60, "prices": null,
+        }))
+        .unwrap();
+        let rule = &policy.rules[0];
+        let mut keys: Vec<_> = rule_values(rule, &policy).into_iter().map(|own| own.key).collect();
+        keys.sort();
+        assert_eq!(keys, ["1-day/velocity/most", "1-day/velocity/window"]);
+
+        let set = |typed| with_value(rule, &policy, "1-day/velocity/most", typed);
+        expected["demand"]["velocity"]["most"]["amount"]["units"] = json!("250000000");
+        assert_eq!(json!(set("2.5").unwrap()), expected);
+        assert_eq!(json!(set("2.5 bitcoin/btc").unwrap()), expected);
+        for wrong in ["2.5 litecoin/ltc", "1,000", "0.000000001"] {
+            assert!(set(wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,193 @@
+//! A policy as sentences, and what differs between two policies. The sentences are those that approvers sign, with
+//! shorter amounts and with names for ids.
+
+use std::collections::BTreeSet;
+
+use askama::Template;
+use strongroom_domain::{
+    Amount, PersonId,
+    labels::Labelled,
+    policy::{CENTS, Policy},
+    statement::policy_facts,
+};
+
+use crate::{
+    escape::{Markup, markup},
+    format::{short_id, with_commas},
+    frame::PageContext,
+};
+
+/// How the names of facts about destinations begin.
+pub(super) const DESTINATION_FACT: &str = "may pay ";
+
+#[derive(Template)]
+#[template(path = "policy-differences.html")]
+struct ChangedFacts {
+    facts: Vec<ChangedFact>,
+}
+
+/// A sentence in which the words `removed` are replaced by `added`.
+#[derive(PartialEq, Eq, Debug)]
+struct ChangedFact {
+    /// `New`, `Removed` or `Changed`.
+    how: &'static str,
+    name: String,
+    start: String,
+    removed: String,
+    added: String,
+    end: String,
+}
+
+impl ChangedFact {
+    /// A sentence is empty if its policy doesn't have the fact.
+    fn new(name: &str, old: &str, new: &str) -> Self {
+        let how = match (old, new) {
+            ("", _) => "New",
+            (_, "") => "Removed",
+            _ => "Changed",
+        };
+        let mut removed: Vec<&str> = old.split_whitespace().collect();
+        let mut added: Vec<&str> = new.split_whitespace().collect();
+        let same_words = removed.iter().zip(&added).take_while(|(old, new)| old == new).count();
+        let start: Vec<&str> = removed.drain(..same_words).collect();
+        added.drain(..same_words);
+        let mut end = Vec::new();
+        while removed.last() == added.last()
+            && let Some(word) = removed.pop()
+        {
+            added.pop();
+            end.insert(0, word);
+        }
+        Self {
+            how,
+            name: capitalised(name),
+            start: start.join(" "),
+            removed: removed.join(" "),
+            added: added.join(" "),
+            end: end.join(" "),
+        }
+    }
+}
+
+/// Says what `new` changes in `old`.
+pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> Markup {
+    let old_facts = policy_facts(old);
+    let new_facts = policy_facts(new);
+    let names: BTreeSet<&String> = old_facts.keys().chain(new_facts.keys()).collect();
+    // The exact facts are compared, so that shortening them can't hide a change.
+    let changed = names.into_iter().filter(|name| old_facts.get(*name) != new_facts.get(*name));
+    let facts = changed.map(|name| {
+        let sentence = |policy: &Policy, fact: Option<&String>| match fact {
+            // Anybody who proposes can choose a destination's label, so it is shown as it is.
+            Some(fact) if name.starts_with(DESTINATION_FACT) => fact.clone(),
+            Some(fact) => readable(context, policy, fact),
+            None => String::new(),
+        };
+        let old_sentence = sentence(old, old_facts.get(name));
+        ChangedFact::new(name, &old_sentence, &sentence(new, new_facts.get(name)))
+    });
+    markup(&ChangedFacts { facts: facts.collect() })
+}
+
+pub(super) fn capitalised(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(characters).collect()
+}
+
+/// Shortens the amounts in a fact of this policy, and replaces ids by the names that the person may read.
+pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> String {
+    const SEPARATORS: [char; 3] = [' ', ',', ';'];
+    let currency = policy.prices.as_ref().map(|source| source.reference.to_string());
+    let shortened = with_short_amounts(fact, &currency.unwrap_or_default().to_uppercase());
+    let pieces = shortened.split_inclusive(SEPARATORS).map(|piece| {
+        let word = piece.trim_end_matches(SEPARATORS);
+        match name_of(context, word) {
+            // Two clients can have the same name.
+            Some(name) => piece.replacen(word, &format!("{name} …{}", short_id(word)), 1),
+            None => piece.to_owned(),
+        }
+    });
+    pieces.collect()
+}
+
+/// The name of the person, client, wallet or account with this id, if the person may read it.
+pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
+    if let Some(name) = context.names.get(&id.parse::<PersonId>().ok()?) {
+        return Some(name.to_string());
+    }
+    let candidates = [
+        ("read-accounts", Labelled::Client(id.parse().ok()?)),
+        ("read-accounts", Labelled::Account(id.parse().ok()?)),
+        ("read-wallets", Labelled::Wallet(id.parse().ok()?)),
+    ];
+    candidates.into_iter().find_map(|(operation, labelled)| {
+        if context.caller.clients.is_some() || !context.may(operation) {
+            return None;
+        }
+        context.application.bus().read(|state| state.labels.of(labelled).map(ToString::to_string))
+    })
+}
+
+/// `0.50000000 LTC (50000000 litoshi)` becomes `0.5 LTC`, and `a value of 150 minor units` becomes `1.50 USD`.
+fn with_short_amounts(fact: &str, currency: &str) -> String {
+    let words: Vec<&str> = fact.split(' ').collect();
+    let mut rest = words.as_slice();
+    let mut pieces = Vec::new();
+    while let Some(first) = rest.first() {
+        let (piece, length) =
+            leading_amount(rest, currency).unwrap_or_else(|| ((*first).to_owned(), 1));
+        pieces.push(piece);
+        rest = rest.get(length..).unwrap_or_default();
+    }
+    pieces.join(" ")
+}
+
+/// The short form of the amount with which these words begin, and how many words it replaces.
+fn leading_amount(words: &[&str], currency: &str) -> Option<(String, usize)> {
+    if let ["a", "value", "of", cents, "minor", last, ..] = words {
+        let number = with_commas(&cents.parse::<Amount>().ok()?.with_decimals(CENTS));
+        return Some((format!("{number} {currency}{}", last.strip_prefix("units")?), 6));
+    }
+    let [number, symbol, base_units, unit @ ..] = words else { return None };
+    let is_amount = number.contains('.') && base_units.strip_prefix('(')?.parse::<Amount>().is_ok();
+    let (last, length) = match unit {
+        ["base", last, ..] => (last, 5),
+        [last, ..] => (last, 4),
+        [] => return None,
+    };
+    let (_, punctuation) = last.split_once(')').filter(|_| is_amount)?;
+    let number = with_commas(number.trim_end_matches('0').trim_end_matches('.'));
+    Some((format!("{number} {symbol}{punctuation}"), length))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn amounts_are_shortened_but_never_rounded() {
+        for (fact, expected) in [
+            ("at most 1000.00000000 LTC (100000000000 litoshi); only", "at most 1,000 LTC; only"),
+            ("0.000001 USDC (1 base units) (fee-cap)", "0.000001 USDC (fee-cap)"),
+            ("up to a value of 1000050 minor units, then", "up to 10,000.50 USD, then"),
+            ("at most 20 transfers (velocity)", "at most 20 transfers (velocity)"),
+        ] {
+            assert_eq!(with_short_amounts(fact, "USD"), expected);
+        }
+    }
+
+    #[test]
+    fn a_changed_sentence_marks_only_the_words_that_differ() {
+        for (old, new, expected) in [
+            ("at most 5 ETH", "at most 9 ETH", ["Changed", "at most", "5", "9", "ETH"]),
+            ("waits 1 h", "waits 1 h 1 h", ["Changed", "waits 1 h", "", "1 h", ""]),
+            ("", "is forbidden", ["New", "", "", "is forbidden", ""]),
+            ("is forbidden", "", ["Removed", "", "is forbidden", "", ""]),
+        ] {
+            let fact = ChangedFact::new("rule a", old, new);
+            let parts: [&str; 5] = [fact.how, &fact.start, &fact.removed, &fact.added, &fact.end];
+            assert_eq!(parts, expected);
+        }
+    }
+}

@@ -1,0 +1,21 @@
+// Finds an element as a person does: among those that are visible, by what is written on them.
+const [kind, wanted, optionText] = arguments;
+const tidy = (text) => (text ?? "").replace(/\s+/g, " ").trim().toLowerCase();
+const best = (elements, text, textsOf) => {
+  for (const matches of [(own) => own === text, (own) => own.startsWith(text), (own) => own.includes(text)]) {
+    const matching = elements.filter((element) => textsOf(element).map(tidy).some(matches));
+    // The menu may have the same word as the page.
+    if (matching.length) return matching.find((element) => element.closest("main")) ?? matching[0];
+  }
+  return null;
+};
+const scope = document.querySelector("dialog:modal") ?? document;
+const usable = (selector) =>
+  [...scope.querySelectorAll(selector)].filter((element) => element.checkVisibility() && !element.matches(":disabled"));
+if (kind === "control") {
+  const controls = usable("a[href], button, summary, label");
+  return best(controls, tidy(wanted), (control) => [control.innerText, control.ariaLabel]);
+}
+const fields = usable(kind === "option" ? "select" : "textarea, input:not([type=radio], [type=checkbox])");
+const field = best(fields, tidy(wanted), ({ labels, ariaLabel }) => [...[...labels].map((label) => label.innerText), ariaLabel]);
+return field && kind === "option" ? best([...field.options], tidy(optionText), (option) => [option.text]) : field;

@@ -1,0 +1,156 @@
+//! Chromium, and the `chromedriver` process that passes it the commands of tests. When the driver is dropped, it is
+//! killed, and the browser ends because its pipe to the driver closes.
+
+use std::net::TcpStream;
+use std::process::Command;
+
+use reqwest::Method;
+use serde_json::{Value, json};
+
+use super::{Window, session::TIMEOUT};
+use crate::regtest::process::{Folder, Process, free_port};
+use crate::regtest::tool;
+
+pub(super) struct Chromium {
+    http: reqwest::Client,
+    runtime: tokio::runtime::Runtime,
+    /// The URL of the session.
+    session: String,
+    // Declared before the folder, so that the process has ended when the folder is removed.
+    _driver: Process,
+    _folder: Folder,
+}
+
+impl Chromium {
+    /// Starts one with a new profile. `proxy` is a port of loopback.
+    pub(super) fn start(proxy: Option<u16>) -> Self {
+        let folder = Folder::temporary();
+        let port = free_port();
+        let mut command = Command::new(tool("chromedriver"));
+        command.arg(format!("--port={port}"));
+        // Browser profiles are then removed with this folder.
+        command.env("TMPDIR", folder.path());
+        // `process::answers` would read until the connection ends, but chromedriver keeps it open.
+        let listens = || TcpStream::connect(("127.0.0.1", port)).is_ok();
+        let driver = Process::start(command, folder.path(), listens);
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+        let http = reqwest::Client::builder().timeout(TIMEOUT * 2).no_proxy().build();
+        let mut chromium = Self {
+            http: http.expect("a client"),
+            runtime: runtime.expect("a runtime"),
+            session: format!("http://127.0.0.1:{port}/session"),
+            _driver: driver,
+            _folder: folder,
+        };
+        let request = json!({"capabilities": {"alwaysMatch": {
+            "browserName": "chrome",
+            "webauthn:virtualAuthenticators": true,
+            "goog:loggingPrefs": {"browser": "ALL"},
+            "timeouts": {"script": TIMEOUT.as_millis()},
+            "goog:chromeOptions": {"binary": tool("chromium"), "args": arguments(proxy)},
+        }}});
+        let session = chromium.post("", &request);
+        let id = session["sessionId"].as_str().expect("a session");
+        chromium.session = format!("{}/{id}", chromium.session);
+        chromium
+    }
+
+    /// Answers a request of `WebDriver`.
+    pub(super) fn answer(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<Value, String> {
+        let mut request = self.http.request(method, format!("{}{path}", self.session));
+        if let Some(body) = body {
+            request = request.json(body);
+        }
+        let (status, mut body) = self.runtime.block_on(async {
+            let response = request.send().await.map_err(|error| error.to_string())?;
+            let status = response.status();
+            let body: Value = response.json().await.map_err(|error| error.to_string())?;
+            Ok::<_, String>((status, body))
+        })?;
+        let value = body["value"].take();
+        if status.is_success() { Ok(value) } else { Err(format!("{path}: {value}")) }
+    }
+
+    pub(super) fn resize(&self, window: Window) {
+        let Window { width, height, dark } = window;
+        let size =
+            json!({"width": width, "height": height, "deviceScaleFactor": 1, "mobile": false});
+        self.devtools("Emulation.setDeviceMetricsOverride", &size);
+        let scheme = if dark { "dark" } else { "light" };
+        let features = json!([{"name": "prefers-color-scheme", "value": scheme}]);
+        self.devtools("Emulation.setEmulatedMedia", &json!({ "features": features }));
+    }
+
+    pub(super) fn focus_page(&self) {
+        self.devtools("Page.bringToFront", &json!({}));
+    }
+
+    /// Returns the errors and warnings since the last call.
+    pub(super) fn take_messages(&self) -> Vec<String> {
+        let entries = self.post("/se/log", &json!({"type": "browser"}));
+        let is_fault = |entry: &&Value| entry["level"] == "SEVERE" || entry["level"] == "WARNING";
+        let faults = entries.as_array().into_iter().flatten().filter(is_fault);
+        faults.map(|entry| entry["message"].as_str().unwrap_or_default().to_owned()).collect()
+    }
+
+    /// Returns a PNG in base64.
+    pub(super) fn picture(&self, is_whole_page: bool) -> Value {
+        self.devtools("Emulation.setScrollbarsHidden", &json!({"hidden": true}));
+        let mut request = json!({"format": "png", "captureBeyondViewport": is_whole_page});
+        if is_whole_page {
+            let metrics = self.devtools("Page.getLayoutMetrics", &json!({}));
+            request["clip"] = metrics["cssContentSize"].clone();
+            request["clip"]["scale"] = json!(1);
+        }
+        let picture = self.devtools("Page.captureScreenshot", &request)["data"].take();
+        self.devtools("Emulation.setScrollbarsHidden", &json!({"hidden": false}));
+        picture
+    }
+
+    /// Sends a command of the Chrome `DevTools` protocol.
+    fn devtools(&self, command: &str, parameters: &Value) -> Value {
+        self.post("/goog/cdp/execute", &json!({"cmd": command, "params": parameters}))
+    }
+
+    fn post(&self, path: &str, body: &Value) -> Value {
+        let answer = self.answer(Method::POST, path, Some(body));
+        answer.unwrap_or_else(|error| panic!("Chromium: {error}"))
+    }
+}
+
+impl Drop for Chromium {
+    fn drop(&mut self) {
+        // Ends the browser. If this fails, it ends with chromedriver.
+        let _ = self.answer(Method::DELETE, "", None);
+    }
+}
+
+fn arguments(proxy: Option<u16>) -> Vec<String> {
+    let mut arguments: Vec<String> = [
+        "--headless=new",
+        // Tests run as root in containers, where Chromium can't create its sandbox.
+        "--no-sandbox",
+        "--disable-dev-shm-usage",
+        "--disable-gpu",
+        "--no-first-run",
+        "--disable-background-networking",
+        "--disable-component-update",
+        "--disable-sync",
+        "--disable-extensions",
+        // With a pipe, Chromium also ends if chromedriver is killed.
+        "--remote-debugging-pipe",
+    ]
+    .map(str::to_owned)
+    .to_vec();
+    if let Some(port) = proxy {
+        arguments.push(format!("--proxy-server=127.0.0.1:{port}"));
+        // Otherwise Chromium connects to loopback without the proxy.
+        arguments.push("--proxy-bypass-list=<-loopback>".to_owned());
+    }
+    arguments
+}

@@ -1,0 +1,37 @@
+//! The three addresses that the quick start ends with, for somebody who has only its links.
+
+use strongroom_tests::browser::{Browser, Window};
+use strongroom_tests::deployment::{ComplianceServer, port_or_another};
+
+use super::house::House;
+
+#[test]
+fn the_quick_starts_links_open_all_three_addresses() {
+    let mut house = House::found();
+    let taken_port = house.strongroom.server.port;
+    let security = house.strongroom.serve_security_at(port_or_another(taken_port));
+    let strongroom = &house.strongroom;
+    let payment = house.payment();
+    let sender = 9;
+    let listed = strongroom.networks.ethereum.account(sender).to_string();
+    let compliance = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", &listed);
+    strongroom.held_deposit(&payment.custody, sender);
+    let officer_link = compliance.invite_officer(&strongroom.desk);
+    let newcomers = strongroom.invite_newcomers(&payment);
+
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    browser.enrol(&newcomers.approver, "nia");
+    browser.enrol(&officer_link, "olga");
+    browser.goto(&compliance.pages);
+    // The amount of the deposit that waits for a decision.
+    browser.await_text("main", "0.001");
+    browser.goto(&security);
+    browser.await_path("/security");
+    assert_eq!(browser.url(), format!("{security}/security"));
+    browser.goto(&house.at("/"));
+    browser.await_path("/");
+    browser.close(&[]);
+    drop(compliance);
+    house.close();
+}

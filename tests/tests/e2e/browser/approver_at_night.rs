@@ -1,0 +1,73 @@
+//! The task of an approver who gets a link at night, and has only a phone.
+
+use serde_json::json;
+use strongroom_tests::browser::{Browser, Window};
+use strongroom_tests::journey::Payment;
+
+use super::approving::ONE_ALGORITHM;
+use super::house::{House, ODD_AMOUNT, assert_fits};
+
+/// It has 40 characters.
+const CLIENT: &str = "Müller & Söhne Vermögensverwaltungs GmbH";
+
+#[test]
+fn an_approver_follows_a_link_and_goes_on_to_the_next() {
+    let house = House::found();
+    let desk = &house.strongroom.desk;
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &house.invite(&house.approver(0).id), "ada");
+    house.approval_key(&browser);
+    let payment = house.payment();
+    desk.label_client(&payment.custody, CLIENT);
+    let (_, first) = desk.ask(&Payment { amount: ODD_AMOUNT, ..payment.clone() });
+    let (_, second) = desk.ask(&payment);
+    browser.forget_cookies();
+    browser.take_clicks();
+
+    let link = format!("/approvals/{first}");
+    browser.goto(&house.at(&link));
+    browser.fill("Your sign-in name", "ada");
+    browser.click_on("Sign in with a passkey");
+    browser.await_path(&link);
+    browser.await_text("h1", CLIENT);
+    browser.await_text("main", "0.512345678901234567 ETH");
+    assert_fits(&browser);
+    browser.assert_accessible();
+    assert!(is_on_screen(&browser, "Approve with passkey"));
+    browser.click_on("Approve with passkey");
+    browser.await_text("h1", "You approved 0.512345678901234567 ETH");
+    assert!(!is_on_screen(&browser, "Approve with passkey"));
+    assert!(is_on_screen(&browser, "Next request (1 left)"));
+    assert_fits(&browser);
+
+    // Meanwhile an officer freezes the wallet, which the next approval must show first.
+    let freeze = json!({ "scope": { "wallet": payment.custody.wallet }, "reason": "a theft" });
+    desk.client(&desk.institution.officer).post("/freezes", &freeze).ok();
+    browser.click_on("Next request");
+    browser.await_path(&format!("/approvals/{second}"));
+    println!("clicks: approve-at-night {}", browser.take_clicks());
+    assert!(is_on_screen(&browser, "The wallet is frozen."));
+    browser.await_text("main", "latest other withdrawals");
+    browser.await_text("main", "0.5123");
+
+    browser.goto(&house.at("/approvals"));
+    browser.await_text("h1", "1 request waits for you.");
+    browser.await_text("main", "Frozen");
+    assert_fits(&browser);
+    browser.goto(&house.at(&link));
+    browser.await_text("h1", "You approved");
+    browser.close(&[ONE_ALGORITHM]);
+    house.close();
+}
+
+/// Whether a person sees these words without scrolling.
+fn is_on_screen(browser: &Browser, words: &str) -> bool {
+    let script = format!(
+        "return [...document.querySelectorAll('main *')].some((element) => {{
+            const {{ top, bottom }} = element.getBoundingClientRect();
+            return element.textContent === {words:?} && element.checkVisibility() && top >= 0 && bottom <= innerHeight;
+        }});"
+    );
+    browser.look(&script) == true
+}

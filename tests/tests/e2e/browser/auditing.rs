@@ -1,0 +1,76 @@
+//! Two whole tasks: an officer freezes a client by name, and an auditor finds that in the log, verifies it, and exports
+//! the freezes.
+
+use strongroom_tests::browser::{Browser, Window};
+use strongroom_tests::journey::TIMEOUT;
+
+use super::house::{House, NETWORK, assert_fits};
+
+const CLIENT: &str = "Baltic Mining";
+const REASON: &str = "Suspicious activity, under investigation";
+
+/// WebDriver can't read a downloaded file, so the page shows its text instead of saving it.
+const SHOW_DOWNLOADS: &str = "window.HTMLAnchorElement.prototype.click = () => {};
+    window.URL.createObjectURL = (file) => {
+        const shown = Object.assign(document.createElement('pre'), { id: 'download' });
+        document.querySelector('main').append(shown);
+        file.text().then((text) => shown.append(text));
+        return '';
+    };";
+
+#[test]
+fn an_auditor_verifies_that_an_officer_froze_a_client() {
+    let house = House::found();
+    let desk = &house.strongroom.desk;
+    let custody = desk.custody(NETWORK);
+    desk.label_client(&custody, CLIENT);
+    desk.initiator().wait("/interruptions", TIMEOUT, |stops| stops[0].is_null());
+    freeze_by_name(&house);
+    let freezes = desk.initiator().get("/freezes").ok();
+    assert_eq!(freezes["items"][0]["scope"]["client"], desk.client_id(&custody));
+    audit(&house, freezes["items"][0]["position"].as_u64().unwrap());
+    house.close();
+}
+
+fn freeze_by_name(house: &House) {
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &house.invite(&house.strongroom.desk.institution.officer.id), "olga");
+    browser.take_clicks();
+    browser.click_on("Freeze…");
+    browser.click_on("One client");
+    // In a hurry, nobody types the whole name.
+    browser.fill("The client’s name", CLIENT.split(' ').next().unwrap());
+    browser.click_on("Freeze");
+    browser.await_text("dialog", &format!("Frozen: client {CLIENT}"));
+    println!("clicks: freeze-a-client {}", browser.take_clicks());
+
+    browser.click_on("Close");
+    browser.click_on("Security");
+    browser.await_text("h1", &format!("Withdrawals are stopped for {CLIENT}."));
+    browser.await_text("main", &format!("{CLIENT}: frozen by you"));
+    assert_fits(&browser);
+    browser.assert_accessible();
+    browser.close(&[]);
+}
+
+fn audit(house: &House, position: u64) {
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &house.invite(&house.strongroom.desk.institution.auditor.id), "eve");
+    browser.take_clicks();
+    browser.click_on("Log");
+    browser.await_text("h1", "The log has");
+    browser.click_on("Freeze set");
+    browser.await_path(&format!("/receipts/{position}"));
+    browser.click_on("Verify");
+    browser.await_text("main", &format!("Entry {position} is in the log, and was not altered."));
+
+    browser.click_on("Reports");
+    browser.await_text("h1", "Reports");
+    browser.look(SHOW_DOWNLOADS);
+    browser.click_on("Export Freezes");
+    browser.await_text("#download", REASON);
+    println!("clicks: verify-an-entry-and-export {}", browser.take_clicks());
+    browser.close(&[]);
+}

@@ -1,0 +1,79 @@
+//! The daily work with clients, by somebody who knows only what the pages say.
+
+use std::collections::BTreeSet;
+
+use strongroom_domain::key::Protocol;
+use strongroom_tests::browser::{Browser, Window};
+
+use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
+
+/// The width of one square of a QR code, in pixels.
+const SQUARE: usize = 6;
+/// The light squares around a QR code.
+const MARGIN: usize = 4;
+
+#[test]
+fn a_newcomer_adds_a_client_and_reads_its_statement() {
+    let house = House::found();
+    let desk = &house.strongroom.desk;
+    // With a key in shares, each client has an address of their own.
+    let custody = desk.custody_with(desk.key_of(Protocol::Dkls23Secp256k1), NETWORK);
+    desk.label_client(&custody, "Aurora Capital");
+    house.strongroom.deposit(&custody, ODD_AMOUNT);
+    let secret = house.invite(house.initiator_id());
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &secret, "ian");
+    browser.take_clicks();
+
+    browser.click_on("Clients");
+    browser.click_on("New client");
+    browser.fill("Name", "Müller & Söhne");
+    browser.click_on("Add client");
+    browser.await_text("h1", "Müller & Söhne");
+    browser.click_on("Create address");
+    browser.await_shown(".qr");
+    println!("clicks: new-client-with-address {}", browser.take_clicks());
+    let address = browser.look("return document.querySelector('main .address').textContent");
+    assert_eq!(address, scan_qr_code(&browser).as_str());
+    let addresses = desk.initiator().get("/addresses?newest_first=true").ok();
+    assert_eq!(addresses["items"][0]["address"], address);
+    browser.assert_accessible();
+
+    browser.click_on("Rename");
+    browser.fill("New name", "Müller & Töchter");
+    browser.click_on("Save name");
+    browser.await_text("h1", "Müller & Töchter");
+    browser.click_on("New account");
+    browser.fill("Purpose", "Own funds");
+    browser.click_on("Open account");
+    browser.await_text("main table", "Own funds");
+    browser.take_clicks();
+
+    browser.click_on("Clients");
+    browser.click_on("Aurora Capital");
+    browser.click_on("Statement");
+    browser.await_text(".wide tbody", "+0.512345678901234567");
+    println!("clicks: statement {}", browser.take_clicks());
+    browser.resize(Window::PHONE);
+    assert_fits(&browser);
+    browser.click_on("Month before");
+    browser.await_text(".wide tfoot", "0.000000000000000000");
+    browser.close(&[]);
+    house.close();
+}
+
+/// Draws the page's QR code from its SVG path, and decodes it with a library that didn't write it.
+fn scan_qr_code(browser: &Browser) -> String {
+    let script = r"
+        const path = document.querySelector('.qr path').getAttribute('d');
+        return [...path.matchAll(/M(\d+) (\d+)h1v1h-1z/g)].map(([, x, y]) => [Number(x), Number(y)]);";
+    let squares: Vec<(usize, usize)> = serde_json::from_value(browser.look(script)).unwrap();
+    let dark: BTreeSet<_> = squares.iter().map(|(x, y)| (x + MARGIN, y + MARGIN)).collect();
+    let pixels = (dark.last().unwrap().0 + 1 + MARGIN) * SQUARE;
+    let brightness =
+        |x: usize, y: usize| if dark.contains(&(x / SQUARE, y / SQUARE)) { 20 } else { 230 };
+    let mut image = rqrr::PreparedImage::prepare_from_greyscale(pixels, pixels, brightness);
+    let grids = image.detect_grids();
+    grids[0].decode().unwrap().1
+}

@@ -1,0 +1,60 @@
+//! A newcomer sees how much is held, creates a wallet, and renames it.
+
+use strongroom_tests::browser::{Browser, Window};
+use strongroom_tests::journey::{TIMEOUT, text};
+
+use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
+
+#[test]
+fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
+    let house = House::found();
+    let desk = &house.strongroom.desk;
+    let secret = house.invite(house.initiator_id());
+    let browser = Browser::open(Window::PHONE);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &secret, "ian");
+    let await_usable = |words: &str| {
+        browser.await_text("main", words);
+        assert_fits(&browser);
+        browser.assert_accessible();
+    };
+    await_usable("Welcome.");
+    browser.take_clicks();
+
+    browser.click_on("Create a wallet");
+    browser.click_on("Ethereum dev");
+    await_usable("How many must sign together");
+    browser.click_on("Propose the key");
+    await_usable("The key waits for approval.");
+    // Other people approve, and signers make the key.
+    let keys = desk.initiator().get("/keys?newest_first=true").ok();
+    let key = &keys["items"][0];
+    assert_eq!(key["threshold"], 2);
+    assert_eq!(key["participants"].as_array().unwrap().len(), 3);
+    desk.approve(&text(key, "proposal"));
+    let key_path = format!("/keys/{}", text(key, "key"));
+    desk.initiator().wait(&key_path, TIMEOUT, |key| key["state"] == "active");
+    browser.click_on("Look again");
+    await_usable("The key is ready.");
+    browser.fill("Name", "Payouts");
+    browser.click_on("Create the wallet");
+    browser.await_text("h1", "Hot wallet Payouts on Ethereum dev");
+    println!("clicks: create a wallet {}", browser.take_clicks());
+
+    // The wallet has a name, so another one needs a quorum.
+    let wallet_page = browser.url();
+    browser.fill("New name", "Daily payouts");
+    browser.click_on("Propose the name");
+    browser.await_text("main", "RENAME");
+    desk.approve(browser.url().rsplit('/').next().unwrap());
+    browser.goto(&wallet_page);
+    browser.await_text("h1", "Daily payouts");
+
+    house.strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
+    browser.goto(&house.at("/"));
+    browser.await_text("h1", "All client assets are covered.");
+    await_usable("0.5123");
+    println!("clicks: see how much is held 0");
+    browser.close(&[]);
+    house.close();
+}

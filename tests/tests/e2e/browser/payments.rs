@@ -1,0 +1,67 @@
+//! An operations manager requests a withdrawal for one of 36 clients, finds it again, and copies its address.
+
+use serde_json::json;
+use strongroom_tests::browser::{Browser, Window};
+
+use super::house::House;
+
+#[test]
+fn a_manager_pays_for_a_client_chosen_by_name() {
+    let house = House::found();
+    let desk = &house.strongroom.desk;
+    let payment = house.payment();
+    house.add_many_clients();
+    desk.label_client(&payment.custody, "Kalmar Shipping");
+    let secret = house.invite(house.initiator_id());
+    let browser = Browser::open(Window::DESK);
+    let _authenticator = browser.authenticator();
+    house.enrol(&browser, &secret, "ian");
+    browser.take_clicks();
+
+    browser.click_on("Withdrawals");
+    browser.click_on("New withdrawal");
+    browser.fill("Client", "kalmar");
+    browser.choose("To", &payment.destination);
+    browser.fill("Amount", "0.012345678901234567");
+    browser.await_text("main", "must approve this");
+    browser.assert_accessible();
+    browser.click_on("Request 0.012345678901234567 ETH");
+    browser.await_text("h1", "is awaiting approval");
+    println!("clicks: request-a-withdrawal {}", browser.take_clicks());
+
+    browser.click_on("Withdrawals");
+    browser.fill("Client, reference", "shipp");
+    browser.click_on("Show");
+    browser.await_text("main", "Reset");
+    browser.click_on("Kalmar Shipping");
+    browser.await_text("h1", "0.012345678901234567 ETH");
+    // The test can't read the clipboard, because pages forbid that.
+    browser.look("navigator.clipboard.writeText = async (text) => { window.copied = text; }");
+    browser.click_on("Copy");
+    assert_eq!(browser.look("return window.copied"), payment.destination.as_str());
+    println!("clicks: find-a-withdrawal-and-copy-its-address {}", browser.take_clicks());
+
+    // A wrong amount takes the button away.
+    browser.click_on("Repeat");
+    browser.fill("Amount", "0.01");
+    browser.await_text("main", "Request 0.01 ETH");
+    browser.fill("Amount", "1,5");
+    let page = browser.await_text("main", "without commas");
+    assert!(!page.contains("Request 0.01 ETH"), "{page}");
+
+    let client = desk.client_id(&payment.custody);
+    let freeze = json!({"scope": {"client": client}, "reason": "the client reported a theft"});
+    desk.client(&desk.institution.officer).post("/freezes", &freeze).ok();
+    browser.click_on("Withdrawals");
+    browser.await_text("main table", "The client is frozen.");
+    browser.click_on("Kalmar Shipping");
+    browser.await_text("main", "until a quorum lifts the freeze");
+
+    browser.click_on("Deposits");
+    browser.await_path("/deposits");
+    browser.click_on("Kalmar Shipping");
+    browser.await_text("h1", "for Kalmar Shipping is credited.");
+    browser.await_text("main", "Credited to the client");
+    browser.close(&[]);
+    house.close();
+}

@@ -1,0 +1,63 @@
+//! A new approver gets from an invitation to an approval key, with the pages alone.
+
+use strongroom_tests::browser::{Browser, Window};
+
+use super::approving::ONE_ALGORITHM;
+use super::house::{House, assert_fits};
+
+const NAME: &str = "Ines Almeida Rodrigues de Vasconcelos Sá";
+
+#[test]
+fn an_invited_approver_gets_a_name_and_a_key() {
+    let house = House::found();
+    let inviter = Browser::open(Window::DESK);
+    let _inviters_device = inviter.authenticator();
+    house.enrol(&inviter, &house.invite(house.initiator_id()), "tom");
+    inviter.goto(&house.at("/people"));
+    inviter.take_clicks();
+    inviter.fill("Name", NAME);
+    inviter.fill("E-mail address", "ines@example.com");
+    inviter.click_on("Approve");
+    inviter.click_on("approvers");
+    inviter.click_on("Propose");
+    let invitation = inviter.await_text("#invitation-link", "/enrol#");
+    println!("clicks: invite-a-person {}", inviter.take_clicks());
+    inviter.assert_accessible();
+    inviter.click_on("I have copied it");
+    approve_change(&house, &inviter, "Enrol");
+
+    let newcomer = Browser::open(Window::PHONE);
+    let _newcomers_device = newcomer.authenticator();
+    newcomer.goto(&invitation);
+    newcomer.fill("The name that you will sign in with", "ines");
+    newcomer.click_on("Create a passkey");
+    newcomer.await_text("#result.good", "You are enrolled.");
+    newcomer.click_on("I have stored them");
+    newcomer.click_on("Create the key");
+    let key_link = newcomer.await_text("#key-link", "/people/");
+    println!("clicks: accept-an-invitation {}", newcomer.take_clicks());
+    assert_fits(&newcomer);
+    newcomer.click_on("Your rights and e-mail address");
+    newcomer.await_text("h1", NAME);
+    newcomer.await_text("main", "Can’t approve");
+    assert_eq!(newcomer.look("return document.querySelector('#email').value"), "ines@example.com");
+    assert!(newcomer.find("[data-kind]").is_none(), "approvers can't propose changes of people");
+
+    inviter.goto(&key_link);
+    inviter.click_on("Propose this key");
+    approve_change(&house, &inviter, "Add key");
+    newcomer.goto(&key_link);
+    newcomer.await_text("main", "Active");
+    newcomer.close(&[ONE_ALGORITHM]);
+    inviter.close(&[]);
+    house.close();
+}
+
+/// Opens the change that the list of people shows as waiting, and lets two others approve it.
+fn approve_change(house: &House, browser: &Browser, change: &str) {
+    browser.await_text("section[aria-labelledby='waiting']", NAME);
+    let link = browser.await_shown("section[aria-labelledby='waiting'] a");
+    assert_eq!(link.text(), change);
+    let path = link.attribute("href").unwrap();
+    house.strongroom.desk.approve(path.rsplit('/').next().unwrap());
+}

@@ -1,0 +1,123 @@
+//! Two compliance officers decide about a deposit from a listed sender. They sign in only at the compliance server.
+
+use serde_json::json;
+use strongroom_tests::browser::{Browser, Window};
+use strongroom_tests::deployment::ComplianceServer;
+use strongroom_tests::journey::{TIMEOUT, text};
+
+use super::approving::ONE_ALGORITHM;
+use super::house::{House, assert_fits};
+
+/// Enrols, and creates a key to which others agree. Officers do this once.
+fn enrol(house: &House, browser: &Browser, link: &str, name: &str) {
+    browser.enrol(link, name);
+    browser.click_on("I have stored them");
+    browser.click_on("Aurora Capital");
+    browser.click_on("Create your key");
+    browser.click_on("Create the key");
+    browser.await_text("#result.good", "The key is made");
+    browser.assert_accessible();
+    house.strongroom.desk.agree_to_keys().unwrap();
+}
+
+/// Opens the payment's page once the compliance server has read that the officer has a key.
+fn open_payment(browser: &Browser, pages: &str) {
+    let began = std::time::Instant::now();
+    browser.goto(&format!("{pages}/passkey"));
+    while browser.await_text("h1", "You have").contains("no key") {
+        assert!(began.elapsed() < TIMEOUT, "the compliance server must learn of the key");
+        std::thread::sleep(std::time::Duration::from_millis(200));
+        browser.goto(&format!("{pages}/passkey"));
+    }
+    browser.goto(pages);
+    browser.take_clicks();
+    browser.click_on("Aurora Capital");
+    browser.await_text("h1", "Credit 0.001 ETH to Aurora Capital?");
+    browser.await_text("main", "on the list “own”. Its entry: an example");
+    browser.await_text("#usually", "0 from this sender. Typically 5 ETH");
+    assert_fits(browser);
+    browser.assert_accessible();
+}
+
+/// Sends the officer's answer to a proposal from the page, as a thief's script could. Returns the response.
+fn pass_on(browser: &Browser, proposal: &str) -> String {
+    let answer = json!({ "answer": "approve", "key": "00", "evidence": { "assertion": {
+        "authenticator_data": "00", "client_data": "00", "signature": "00",
+    }}});
+    let script = format!(
+        "return (async () => {{
+           const {{ csrf }} = await (await fetch('/api/v1/session')).json();
+           const headers = {{ 'Content-Type': 'application/json', 'X-CSRF-Token': csrf }};
+           const request = {{ method: 'POST', headers, body: '{answer}' }};
+           return (await fetch('/api/v1/approvals/{proposal}', request)).text();
+         }})();"
+    );
+    browser.look(&script).as_str().unwrap().to_owned()
+}
+
+#[test]
+fn two_officers_decide_only_at_the_compliance_server() {
+    let house = House::found();
+    let strongroom = &house.strongroom;
+    let desk = &strongroom.desk;
+    let payment = house.payment();
+    desk.label_client(&payment.custody, "Aurora Capital");
+    let sender = 9;
+    let listed = strongroom.networks.ethereum.account(sender).to_string();
+    let compliance = ComplianceServer::start(strongroom, "529900T8BM49AURSDO55", &listed);
+    let deposit = text(&strongroom.held_deposit(&payment.custody, sender), "deposit");
+    let first_link = compliance.invite_officer(desk);
+    let second_link = compliance.invite_as_officer(desk, &house.approver(2).id);
+
+    let first = Browser::open(Window::DESK);
+    let _first_device = first.authenticator();
+    enrol(&house, &first, &first_link, "olga");
+    open_payment(&first, &compliance.pages);
+    first.click_on("Credit it");
+    first.fill("Reason", "the authority has licensed it");
+    first.click_on("Continue");
+    first.click_on("Sign with passkey");
+    first.await_text("h1", "You signed the decision about 0.001 ETH.");
+    first.await_shown("#result.good");
+    println!("clicks: decide-about-a-deposit {}", first.take_clicks());
+
+    // The compliance server can neither approve a payment, nor answer without the officer's key.
+    let (transfer, withdrawal) = desk.ask(&payment);
+    desk.wait_for(&transfer, &["awaiting-approval"]);
+    let refused = pass_on(&first, &withdrawal);
+    assert!(refused.contains("only about clearing or withholding"), "{refused}");
+    let proposals = desk.initiator().get("/approvals?kind=clearance").ok();
+    let refused = pass_on(&first, &text(&proposals["items"][0], "proposal"));
+    assert!(refused.contains("is not an approval key"), "{refused}");
+    first.close(&[ONE_ALGORITHM, "400", "503"]);
+
+    let second = Browser::open(Window::PHONE);
+    let _second_device = second.authenticator();
+    enrol(&house, &second, &second_link, "priya");
+    open_payment(&second, &compliance.pages);
+    second.await_text("main", "the authority has licensed it");
+    second.await_text("#signed", "Signed by person");
+    second.click_on("Sign with passkey");
+    second.await_shown("#result.good");
+    println!("clicks: agree-to-a-decision {}", second.take_clicks());
+    desk.initiator().wait("/deposits?state=credited", TIMEOUT, |deposits| {
+        deposits["items"].as_array().unwrap().iter().any(|row| row["deposit"] == deposit.as_str())
+    });
+    second.goto(&format!("{}/reviews/{deposit}", compliance.pages));
+    second.await_text("h1", "doesn’t wait");
+    second.assert_accessible();
+    second.close(&[ONE_ALGORITHM]);
+
+    // Whoever also has the officer's token can't use the passkey of the compliance server for a payment.
+    let officer = house.approver(2);
+    let people = desk.initiator().get("/people").ok();
+    let mut people = people["people"].as_array().unwrap().iter();
+    let person = people.find(|person| person["person"] == officer.id.as_str()).unwrap();
+    let mut keys = person["approval_keys"].as_array().unwrap().iter();
+    let passkey = keys.find_map(|key| key.get("webauthn")).unwrap();
+    let answer = json!({ "answer": "approve", "key": passkey["key"], "signature": "00" });
+    let response = desk.client(officer).post(&format!("/approvals/{withdrawal}"), &answer);
+    assert_eq!(response.refused(), "approval-key-unknown");
+    drop(compliance);
+    house.close();
+}

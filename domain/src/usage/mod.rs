@@ -149,8 +149,8 @@ impl CountedFor {
 }
 
 impl Usage {
-    /// Every group with recent transfers. If there are too many, see [`Self::lists_all_groups`], some clients and
-    /// destinations without an open transfer are left out.
+    /// Every group with recent transfers. If there are too many, some clients and destinations without an open transfer
+    /// are left out. [`Self::lists_all_groups`] says whether that happens.
     pub fn groups(&self) -> BTreeSet<CountedFor> {
         let is_many = |group: &&CountedFor| {
             matches!(group, CountedFor::Client(_) | CountedFor::Destination(..))

@@ -284,7 +284,8 @@ impl Consumptions {
         self.journal.append_durable(&[Record::Marked(mark)])
     }
 
-    /// The record of the verified head, after a mark if one is due and the server's signature. With `is_last` the signer is being
+    /// Returns a mark if one is due, the server's signature if it is new, and then the verified head.
+    /// With `is_last` the signer is being
     /// closed, so its last entries get a mark at once.
     fn head_records(&self, head: Head, is_last: bool) -> Vec<Record> {
         let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);

@@ -1,7 +1,7 @@
 # What people type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start quick-start-rest setup-hsm setup-approval-workflows create-test-wallets \
-        screenshots check test test-all deny bench bench-peers packages
+        screenshots check test test-all deny fuzz bench bench-peers packages
 
 help:
 	@echo "make quick-start            run everything here, with a real withdrawal on each chain"
@@ -13,6 +13,7 @@ help:
 	@echo "make test                   every test that needs no long build"
 	@echo "make test-all               every test"
 	@echo "make deny                   check licences and sources of all dependencies (needs cargo-deny)"
+	@echo "make fuzz                   two nights of fuzzing (docs/audit/fuzzing.md)"
 	@echo "make setup-hsm              against a running quick-start: a key inside the HSM"
 	@echo "make setup-approval-workflows   ... destinations on the allowlist, by quorum"
 	@echo "make create-test-wallets    ... a wallet, account and address on each network"
@@ -31,7 +32,7 @@ quick-start quick-start-rest: export CARGO_INCREMENTAL = 0
 quick-start quick-start-rest: export CARGO_PROFILE_DEV_DEBUG = 0
 quick-start quick-start-rest: export CARGO_PROFILE_DEV_LTO = off
 QUICK_UNOPTIMISED = libsqlite3-sys secp256k1-sys starknet-types-core frost-ed25519 "crypto-bigint@0.7"
-QUICK_BUILD = cargo build --locked --no-default-features \
+QUICK_BUILD = cargo build --locked --no-default-features --features strongroom-signer/default \
 	$(foreach crate,$(QUICK_UNOPTIMISED),--config 'profile.dev.package.$(crate).opt-level=0') \
 	-p strongroom-cli -p strongroom-signer -p strongroom-replay -p strongroom-tests \
 	$(if $(LIGHTNING),-p strongroom-lightning-gate)
@@ -59,8 +60,8 @@ setup-hsm setup-approval-workflows create-test-wallets:
 check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/scripts/rustc-with-clippy
 check:
 	cargo fmt --all --check
-	@scripts/install softhsm opensc
-	cargo test --locked --workspace --exclude strongroom-store-kurrentdb --no-default-features --lib
+	@scripts/install softhsm opensc acl
+	cargo test --locked --workspace --exclude strongroom-store-kurrentdb --no-default-features --features strongroom-signer/default --lib
 
 test:
 	cargo fmt --all --check
@@ -75,7 +76,13 @@ packages:
 
 deny:
 	@command -v cargo-deny >/dev/null || { echo "cargo-deny is missing: cargo install cargo-deny --locked" >&2; exit 1; }
-	cargo deny check licenses bans sources
+	cargo deny check
+
+# The seconds of one night. The threshold protocols get the first one, and all other targets the second.
+NIGHT = 28800
+fuzz:
+	scripts/fuzz $(NIGHT) dkls round
+	scripts/fuzz $(NIGHT) others
 
 bench:
 	@scripts/install

@@ -14,7 +14,7 @@ use std::{
 use ipnet::IpNet;
 use rustls::ClientConfig;
 use serde::{Deserialize, Deserializer, de::Error as _};
-use strongroom_domain::{Network, PersonId, SignerId};
+use strongroom_domain::{Network, PersonId, SignerId, charter::TlsPublicKey};
 use strongroom_node_clients::{ChainNode, Credentials, Endpoint, connect};
 use strongroom_secrets::LogOutput;
 use strongroom_store::{LogLocation, Options};
@@ -169,8 +169,8 @@ pub struct NodeConfig {
     pub url: String,
     /// Bitcoin Core's file `.cookie`.
     pub cookie_file: Option<PathBuf>,
-    /// The certificate (PEM) of a gate beside a Lightning node. The server shows its own, as to signers.
-    pub certificate_file: Option<PathBuf>,
+    /// The key that `strongroom-lightning-gate init` printed. The server shows the gate the same key as signers.
+    pub gate_key: Option<TlsPublicKey>,
     /// Instead of `cookie_file`, with `password_file`.
     pub user: Option<String>,
     pub password_file: Option<PathBuf>,
@@ -436,17 +436,17 @@ pub struct NodeConfigError {
 impl NodeConfig {
     /// Makes relative paths begin at `base`.
     pub fn below(&mut self, base: &Path) {
-        let paths = [&mut self.cookie_file, &mut self.certificate_file, &mut self.password_file];
+        let paths = [&mut self.cookie_file, &mut self.password_file];
         for path in paths.into_iter().flatten() {
             *path = base.join(&*path);
         }
     }
 
-    /// Creates the clients of these nodes, without connecting yet. `pin` turns a `certificate_file` into the settings for
+    /// Creates the clients of these nodes, without connecting yet. `pin` turns a `gate_key` into the settings for
     /// TLS.
     pub fn clients(
         configured: &[Self],
-        pin: impl Fn(&Path) -> Result<Arc<ClientConfig>, String>,
+        pin: impl Fn(TlsPublicKey) -> Result<Arc<ClientConfig>, String>,
     ) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>, NodeConfigError> {
         let mut clients = BTreeMap::new();
         for node in configured {
@@ -454,8 +454,12 @@ impl NodeConfig {
             let refuse = |reason: String| NodeConfigError { network, reason };
             let endpoint = Endpoint::new(&node.url, node.credentials().map_err(refuse)?);
             let mut endpoint = endpoint.map_err(|error| refuse(error.to_string()))?;
-            if let Some(path) = &node.certificate_file {
-                endpoint = endpoint.with_tls(pin(path).map_err(refuse)?);
+            if let Some(gate_key) = node.gate_key {
+                // Without TLS, nothing would compare the key, and anybody could answer for the gate.
+                if !node.url.starts_with("https://") {
+                    return Err(refuse("with a gate_key, url must begin with https://".to_owned()));
+                }
+                endpoint = endpoint.with_tls(pin(gate_key).map_err(refuse)?);
             }
             let client = connect(network, endpoint).map_err(|error| refuse(error.to_string()))?;
             if clients.insert(network, client).is_some() {

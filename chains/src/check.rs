@@ -274,7 +274,10 @@ fn check_event(state_after: &State, recorded_event: RecordedEvent<'_>) -> Result
     if let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
         (recorded_event.stream, recorded_event.event)
     {
-        let path = Context::of(state_after, id)?.path_of(&derived.address);
+        let wallet = Context::of(state_after, id)?;
+        // A signer that was built without this family must say so, and not blame the address.
+        family(wallet.holding.network).map_err(mismatch)?;
+        let path = wallet.path_of(&derived.address);
         return path.map(drop).ok_or_else(|| {
             let reason =
                 format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);

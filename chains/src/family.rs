@@ -8,8 +8,7 @@
 use crate::{
     AddressError, Estimate, KeyAddressError, KeyError, Messages, Payable, Payee, Payer, PlanError,
     Planned, Quote, SigningPayload, Stuck, bitcoin::Bitcoin, cardano::Cardano, ethereum::Ethereum,
-    hd::point_at, key_address, lightning::Lightning, solana::Solana, starknet::Starknet,
-    tron::Tron,
+    hd::point_at, key_address, lightning::Lightning, solana::Solana, tron::Tron,
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
@@ -174,15 +173,23 @@ pub trait Family: Messages {
     }
 }
 
-pub static FAMILIES: &[&dyn Family] =
-    &[&Bitcoin, &Ethereum, &Solana, &Tron, &Cardano, &Starknet, &Lightning];
+pub static FAMILIES: &[&dyn Family] = &[
+    &Bitcoin,
+    &Ethereum,
+    &Solana,
+    &Tron,
+    &Cardano,
+    #[cfg(feature = "starknet")]
+    &crate::starknet::Starknet,
+    &Lightning,
+];
 
 pub fn family(network: Network) -> Result<&'static dyn Family, TransactionError> {
     let namespace = network.namespace();
     let family = FAMILIES.iter().find(|family| family.namespace() == namespace);
-    family
-        .copied()
-        .ok_or_else(|| TransactionError(format!("no chain family has the network {network}")))
+    family.copied().ok_or_else(|| {
+        TransactionError(format!("this program was built without support for {network}"))
+    })
 }
 
 /// The key and the address that a transaction pays from.

@@ -54,6 +54,7 @@ mod plan;
 mod reserves;
 pub mod solana;
 pub mod spend_proof;
+#[cfg(feature = "starknet")]
 pub mod starknet;
 #[cfg(test)]
 mod tests;

@@ -121,8 +121,8 @@ pub enum Command {
     HaltKey { key: KeyId, halted: Halted },
 
     // Signers.
-    /// Records that the server reached a signer.
-    ReachSigner { signer: SignerId },
+    /// Records that the server reached a signer, and what the signer runs.
+    ReachSigner { signer: SignerId, report: signer::ProgramReport },
     /// Records that the server could not reach a signer.
     LoseSigner { signer: SignerId, reason: String },
     /// Records the answers that custodians brought from an offline signer.

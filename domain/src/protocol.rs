@@ -168,6 +168,9 @@ pub enum Reply {
         version: String,
         /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
         free_bytes: Option<u64>,
+        /// Only in the answer to [`Order::Status`], once the signer has read the log's first entry.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        report: Option<Box<crate::signer::ProgramReport>>,
     },
     /// Answers [`Order::Read`].
     Entries {

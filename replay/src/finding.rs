@@ -32,7 +32,7 @@ macro_rules! faults {
 
 faults! {
     Unreadable = 3, "unreadable-source", "a source can't be read, or an output can't be written";
-    NotThere = 4, "not-there", "what was asked for is not in the log (explain, as-of)";
+    NotThere = 4, "not-there", "what was asked for is not in the log (explain, as-of, enclaves)";
     Malformed = 10, "malformed-entry", "an entry or its payload is malformed";
     Altered = 11, "altered-entry", "an entry or payload was changed: a hash doesn't match";
     Missing = 12, "missing-entry", "an entry is missing";
@@ -56,6 +56,7 @@ faults! {
     Differs = 30, "differs", "the read model differs from the log (compare)";
     Prefix = 31, "prefix", "one log is the beginning of the other (diff)";
     Parted = 32, "parted", "the logs differ from some entry on (diff)";
+    BadEnclave = 33, "bad-enclave", "a proof of an enclave can't be verified (enclaves)";
 }
 
 /// One fault of a log.

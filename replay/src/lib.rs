@@ -37,6 +37,8 @@ mod books;
 mod chain_verifier;
 mod compare;
 mod diff;
+#[cfg(feature = "enclaves")]
+mod enclaves;
 mod explain;
 mod export;
 mod feed;
@@ -64,6 +66,8 @@ pub use books::{Books, Totals, ledger_account};
 pub use chain_verifier::{ChainVerifier, Expected, LogSummary, Resumed};
 pub use compare::{Comparison, Difference, compare};
 pub use diff::{Diff, DifferingEntry, diff};
+#[cfg(feature = "enclaves")]
+pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, enclaves};
 pub use explain::{
     Chapter, CustodyHistory, CustodySubject, Decision, Explanation, Fact, explain, explain_custody,
 };

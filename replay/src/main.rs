@@ -43,6 +43,9 @@ enum Command {
     Lists(command::lists::Lists),
     /// Compare records that a compliance server disclosed with their commitments in a log.
     Records(command::records::Records),
+    /// Verify signers' proofs that they run in SGX enclaves.
+    #[cfg(feature = "enclaves")]
+    Enclaves(command::enclaves::Enclaves),
     /// Make a report for auditors again from the log, byte for byte.
     Report(command::report::Report),
     /// Print the witness policy that a log's charter defines (C2SP tlog-policy).
@@ -73,6 +76,8 @@ fn main() -> ExitCode {
         Command::Reserves(reserves) => reserves.run(&output),
         Command::Lists(lists) => lists.run(&output),
         Command::Records(records) => records.run(&output),
+        #[cfg(feature = "enclaves")]
+        Command::Enclaves(enclaves) => enclaves.run(&output),
         Command::Report(report) => report.run(&output),
         Command::Policy(policy) => policy.run(&output),
         Command::Witness(witness) => witness.run(&output),

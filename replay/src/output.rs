@@ -108,6 +108,11 @@ impl Output {
         for (asset, totals) in &verdict.balances {
             print_line(&format!("{asset}  {}", both_sides(&verdict.tokens, *asset, totals)));
         }
+        if let Some(proofs) = verdict.unverified_enclave_proofs {
+            print_line(&format!(
+                "NOTE proofs of enclaves were NOT VERIFIED ({proofs}): use enclaves for that"
+            ));
+        }
         self.warn_if_unpinned(expected);
         print_line("OK every entry is valid and allowed; debits equal credits");
     }

@@ -13,8 +13,10 @@ use crate::{
     walk::{check_entry, check_length, check_next, take_next},
 };
 use serde::Serialize;
-use std::collections::BTreeMap;
-use strongroom_domain::{Asset, Recorded, State, Tokens, audit::Audited};
+use std::{collections::BTreeMap, num::NonZeroUsize};
+use strongroom_domain::{
+    Asset, Event, Recorded, State, Tokens, audit::Audited, signer::SignerEvent,
+};
 use strongroom_ledger::{Head, TreeHead, export::Pair};
 
 /// The result for a log without faults.
@@ -26,6 +28,9 @@ pub struct Verdict {
     pub state_digest: String,
     /// The debits and credits of each asset.
     pub balances: BTreeMap<Asset, Totals>,
+    /// The number of enclaves' proofs in the log. Only the command `enclaves` verifies them.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unverified_enclave_proofs: Option<NonZeroUsize>,
     /// The tokens that the policy names, to show the balances with their decimals.
     #[serde(skip)]
     pub tokens: Tokens,
@@ -38,6 +43,7 @@ pub struct Verifier {
     audited: Audited,
     books: Books,
     nonces: Nonces,
+    enclave_proofs: usize,
 }
 
 impl Verifier {
@@ -47,6 +53,7 @@ impl Verifier {
             audited: Audited::default(),
             books: Books::default(),
             nonces: Nonces::default(),
+            enclave_proofs: 0,
         }
     }
 
@@ -103,6 +110,7 @@ impl Verifier {
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
         }
+        self.enclave_proofs += count_enclave_proofs(recorded);
         Ok(())
     }
 
@@ -113,7 +121,8 @@ impl Verifier {
         let state_digest = self.state_digest()?;
         let balances = self.books.assets().clone();
         let tokens = self.state().tokens();
-        Ok(Verdict { whole, state_digest, balances, tokens })
+        let unverified_enclave_proofs = NonZeroUsize::new(self.enclave_proofs);
+        Ok(Verdict { whole, state_digest, balances, unverified_enclave_proofs, tokens })
     }
 
     /// Two parties can compare this digest to find out whether their states are equal.
@@ -123,6 +132,14 @@ impl Verifier {
         })?;
         Ok(digest.to_string())
     }
+}
+
+fn count_enclave_proofs(recorded: &Recorded) -> usize {
+    let has_proof = |event: &Event| {
+        let Event::Signer(SignerEvent::Reached(reached)) = event else { return false };
+        reached.report.enclave.is_some()
+    };
+    recorded.events.iter().filter(|(_, event)| has_proof(event)).count()
 }
 
 impl Checker for Verifier {

@@ -51,7 +51,9 @@ pub mod config;
 pub mod consumption;
 pub mod cosigner;
 pub mod coverage;
+#[cfg(feature = "threshold-ecdsa")]
 pub mod dkls;
+pub mod enclave;
 pub mod evidence;
 pub mod follower;
 pub mod frost;
@@ -62,6 +64,7 @@ pub mod offline;
 pub mod order;
 pub mod own_address;
 pub mod pinned;
+pub mod program;
 pub mod reading;
 pub mod resealing;
 pub mod resumption;

@@ -44,7 +44,7 @@ enum Command {
     Setup(console::setup::SetupArguments),
     /// Create a signer without a network, and show its public enrolment for the charter
     Init(Init),
-    /// Pin the log that this signer follows, and its server's certificate
+    /// Pin the log that this signer follows, and its server's key
     Pin(console::setup::PinArguments),
     /// Start the signer
     Serve(SignerConfigFile),
@@ -216,7 +216,7 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     let stores = config.key_stores()?;
     let (identity, sealer) = unlock(&config, &stores)?;
     let pinned = servers.clone();
-    let tls = identity.tls_config(move |certificate| pinned.contains(certificate))?;
+    let tls = identity.tls_config(move |server_key| pinned.contains(server_key))?;
     let KeyStores { token, vault } = stores;
     let directory = config.data;
     let clock = console::now;

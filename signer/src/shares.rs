@@ -30,6 +30,8 @@ pub enum ShareError {
     /// Not a wrong passphrase: damage or a bug.
     #[error("the share file {} opens but holds no key share", path.display())]
     Malformed { path: PathBuf },
+    #[error("this signer has no threshold protocol {}", .0.name())]
+    Unsupported(Protocol),
 }
 
 impl ShareName {
@@ -67,7 +69,7 @@ impl ShareName {
     ) -> Result<Arc<dyn KeyShare>, ShareError> {
         let path = self.path(directory);
         let Some(implementation) = threshold::protocol(protocol) else {
-            return Err(ShareError::Malformed { path });
+            return Err(ShareError::Unsupported(protocol));
         };
         let bytes = sealer.open_file(&path, &self.context(protocol))?;
         implementation.load_share(&bytes).map_err(|_any| ShareError::Malformed { path })

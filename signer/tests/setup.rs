@@ -9,7 +9,10 @@ use std::{
     process::{Command, Output},
 };
 
-use strongroom_domain::{Digest, charter::LogPin};
+use strongroom_domain::{
+    Digest,
+    charter::{LogPin, TlsPublicKey},
+};
 use strongroom_secrets::read_secret;
 use strongroom_signer::{
     config::Config,
@@ -76,12 +79,12 @@ fn setup_refuses_a_second_identity_and_an_exposed_passphrase() {
 }
 
 #[test]
-fn only_the_servers_certificate_can_be_pinned_again() {
+fn only_the_servers_key_can_be_pinned_again() {
     let home = tempfile::tempdir().unwrap();
     let succeeds = |words: &[&str]| run(home.path(), words).status.success();
     let servers = PinnedServers::new(&home.path().join("data"));
-    let pin = LogPin { genesis: Digest([1; 32]), server: Digest([2; 32]) };
-    let renewed = Digest([3; 32]);
+    let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
+    let renewed = TlsPublicKey([3; 32]);
     assert!(succeeds(&["setup", "zurich-1"]));
     assert!(succeeds(&["pin", &pin.to_string()]));
     assert!(succeeds(&["pin", "--server", &renewed.to_string()]));

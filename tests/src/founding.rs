@@ -23,8 +23,10 @@ use strongroom_domain::key::Proven;
 use strongroom_domain::policy::{
     Approvals, Demand, FeeCap, Label, Policy, PolicyRule, Requirement, Scope,
 };
+use strongroom_domain::signer::{ProgramReport, Running};
 use strongroom_domain::{
-    Amount, Asset, Bytes, Command, Digest, KeyId, LogId, PersonId, SignerId, Tokens, statement,
+    Amount, Asset, Bytes, Command, Digest, KeyId, LogId, PersonId, SignerId, Timestamp, Tokens,
+    statement,
 };
 use uuid::Uuid;
 
@@ -67,12 +69,28 @@ pub fn approver(id: PersonId, key: &SigningKey) -> Person {
 pub fn signer(id: SignerId, identity: &SigningKey) -> Enrolment {
     let link = link(&SigningKey::from_bytes(&Digest::of(id.0.as_bytes()).0));
     let sealing_key = Bytes(vec![7; 32]);
-    Enrolment { id, identity_key: public(identity), sealing_key, link, label: None }
+    Enrolment { id, identity_key: public(identity), sealing_key, link, label: None, running: None }
+}
+
+/// What the signers of tests say that they run.
+pub fn running() -> Running {
+    Running { program: Digest([1; 32]), hsm: None }
+}
+
+/// A signer's report of [`running`], signed by `sign_text`.
+pub fn report(
+    log: LogId,
+    signer: SignerId,
+    at: Timestamp,
+    sign_text: impl Fn(&str) -> Bytes,
+) -> ProgramReport {
+    let signature = sign_text(&statement::program(log, signer, &running(), at));
+    ProgramReport { running: running(), enclave: None, at, signature }
 }
 
 /// The link of a connected signer that cosigns with this key.
 pub fn link(witness: &SigningKey) -> Link {
-    Link::Connected { tls_certificate_sha256: Digest::default(), witness_key: public(witness) }
+    Link::Connected { witness_key: public(witness) }
 }
 
 /// Marks a key as able to sign, so that it may hold funds. The proof is false, so signers refuse to

@@ -141,6 +141,10 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
             "strongroom-projections",
             "strongroom-api",
             "bulletproofs",
+            "tokio",
+            "reqwest",
+            "url",
+            "regex-automata",
         ],
     ),
     ("secrets", CONNECTS),
@@ -172,6 +176,10 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
     ),
 ];
 
+/// The number of packages that a signer may link, because its reviewers must read them all. This limit may only be
+/// lowered.
+const MAX_SIGNER_PACKAGES: usize = 235;
+
 /// Libraries that open network connections.
 const CONNECTS: &[&str] = &["tokio", "reqwest", "hyper", "ureq"];
 
@@ -180,8 +188,14 @@ const CONNECTS: &[&str] = &["tokio", "reqwest", "hyper", "ureq"];
 const VAULT: &str = "strongroom-vault-client";
 
 /// Code that opens a connection without a library.
-const OPENS: &[&str] =
-    &["TcpStream::connect", "UnixStream::connect", "UdpSocket", "connect_timeout", "TcpSocket"];
+const OPENS: &[&str] = &[
+    "TcpStream::connect",
+    "UnixStream::connect",
+    "UdpSocket",
+    "connect_timeout",
+    "TcpSocket",
+    "rustix::net",
+];
 
 /// The modules of `api/src`. Each may use only the modules after it.
 const API_MODULES: &[&str] = &[
@@ -348,6 +362,39 @@ fn links(edges: &BTreeMap<String, BTreeSet<String>>, from: &str) -> BTreeSet<Str
     seen
 }
 
+/// The name and version of each package in a signer that is built alone, as for a release. `cargo metadata` would add
+/// the features that other programs turn on in the same libraries.
+fn signer_packages(options: &[&str]) -> BTreeSet<(String, String)> {
+    let output = Command::new(env!("CARGO"))
+        .args(["tree", "--locked", "-p", "strongroom-signer", "-e", "normal", "--prefix", "none"])
+        .args(options)
+        .current_dir(root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let package = |line: &str| {
+        let words: Vec<_> = line.split(' ').collect();
+        (words[0].to_owned(), words[1].to_owned())
+    };
+    String::from_utf8(output.stdout).unwrap().lines().map(package).collect()
+}
+
+#[test]
+fn a_signer_links_few_packages() {
+    let count = signer_packages(&[]).len();
+    assert!(count <= MAX_SIGNER_PACKAGES, "{count} packages are more than MAX_SIGNER_PACKAGES");
+}
+
+#[test]
+fn a_signer_without_a_feature_lacks_its_library() {
+    let with_features = signer_packages(&[]);
+    let without_features = signer_packages(&["--no-default-features"]);
+    for library in ["dkls23-core", "starknet-types-core"] {
+        assert!(with_features.iter().any(|(package, _)| package == library), "{library}");
+        assert!(without_features.iter().all(|(package, _)| package != library), "{library}");
+    }
+}
+
 #[test]
 fn a_crate_uses_only_what_the_design_allows() {
     let edges = normal_edges(&metadata());
@@ -388,7 +435,11 @@ fn no_crate_links_a_forbidden_one() {
     let edges = normal_edges(&metadata());
     let mut wrong = Vec::new();
     for (name, never) in NEVER_LINKS {
-        let linked = links(&edges, &format!("strongroom-{name}"));
+        let linked = if *name == "signer" {
+            signer_packages(&[]).into_iter().map(|(package, _)| package).collect()
+        } else {
+            links(&edges, &format!("strongroom-{name}"))
+        };
         let forbidden = never.iter().filter(|library| linked.contains(**library));
         wrong.extend(forbidden.map(|library| (name, library)));
     }
@@ -569,6 +620,30 @@ fn every_file_begins_with_a_description() {
         .filter(|name| name != "crates/cqrs-es/tests/reports/movements.rs")
         .collect();
     assert!(silent.is_empty(), "without `//!` at the top: {silent:?}");
+}
+
+/// The document is evidence only while its tests exist and the library is the one that was read.
+#[test]
+fn the_review_of_threshold_ecdsa_is_up_to_date() {
+    let read = |path: PathBuf| std::fs::read_to_string(path).unwrap();
+    let review = read(root().join("docs/audit/threshold-ecdsa.md"));
+    let code: String = rust_files().into_iter().map(read).collect();
+    // Among the names in backticks, only those of tests have four words or more.
+    let names = review.split('`').skip(1).step_by(2);
+    let tests: Vec<_> = names.filter(|name| name.matches('_').count() >= 3).collect();
+    assert!(!tests.is_empty(), "the review names no tests");
+    for test in tests {
+        assert!(
+            code.contains(&format!("#[test]\nfn {test}("))
+                || code.contains(&format!("#[test]\n    fn {test}(")),
+            "there is no test {test}"
+        );
+    }
+    let lock = read(root().join("Cargo.lock"));
+    let (_, package) = lock.split_once("name = \"dkls23-core\"\nversion = \"").unwrap();
+    let (version, _) = package.split_once('"').unwrap();
+    let library = format!("`dkls23-core` {version} ");
+    assert!(review.contains(&library), "review {library}as its finding 11 says");
 }
 
 #[test]

@@ -1,9 +1,11 @@
 //! Account addresses (EIP-55). Mixed case in their letters is a checksum.
 
+use super::{keccak256, right_aligned};
 use crate::{AddressError, KeyError};
-use alloy_primitives::{Address as Account, keccak256};
 use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
 use strongroom_domain::{Address, Network};
+
+pub(super) type Account = [u8; 20];
 
 /// Reads an address, and verifies its checksum if it has one. The network is only for the error.
 pub fn parse_address(network: Network, text: &str) -> Result<Address, AddressError> {
@@ -19,9 +21,8 @@ pub fn address_of(key: &[u8; 33]) -> Result<Address, KeyError> {
 pub(super) fn account(network: Network, text: &str) -> Result<Account, AddressError> {
     let refuse = || AddressError::NotAnAddress { network };
     let digits = text.strip_prefix("0x").ok_or_else(refuse)?;
-    let mut bytes = [0; 20];
-    hex::decode_to_slice(digits, &mut bytes).map_err(|_| refuse())?;
-    let account = Account::from(bytes);
+    let mut account = [0; 20];
+    hex::decode_to_slice(digits, &mut account).map_err(|_| refuse())?;
     let is_lower = !digits.bytes().any(|b| b.is_ascii_uppercase());
     let is_upper = !digits.bytes().any(|b| b.is_ascii_lowercase());
     if is_lower || is_upper || spell(account)?.as_str() == text {
@@ -34,10 +35,16 @@ pub(super) fn account(network: Network, text: &str) -> Result<Account, AddressEr
 pub(crate) fn account_of(key: &[u8; 33]) -> Result<Account, KeyError> {
     let point = PublicKey::from_sec1_bytes(key).map_err(|_| KeyError)?.to_encoded_point(false);
     let untagged = point.as_bytes().get(1..).ok_or(KeyError)?;
-    let hash = keccak256(untagged);
-    Ok(Account::from_slice(hash.get(12..).ok_or(KeyError)?))
+    Ok(right_aligned(&keccak256(untagged)))
 }
 
+/// Writes a letter in upper case if the hash of the lower-case digits has 8 or more in its place.
 pub(super) fn spell(account: Account) -> Result<Address, AddressError> {
-    Ok(account.to_checksum(None).parse()?)
+    let digits = hex::encode(account);
+    let hash = hex::encode(keccak256(&digits));
+    let mut text = String::from("0x");
+    for (digit, hash_digit) in digits.chars().zip(hash.chars()) {
+        text.push(if hash_digit >= '8' { digit.to_ascii_uppercase() } else { digit });
+    }
+    Ok(text.parse()?)
 }

@@ -2,9 +2,10 @@
 //! show field by field. Networks never take them for transactions, because they begin with the byte
 //! 0x19 (EIP-191).
 
-use super::{Chain, Ethereum, address, assemble::sender};
+use super::{
+    Chain, Ethereum, SignatureWithParity, address, assemble::sender, keccak256, right_aligned,
+};
 use crate::{Message, Messages, Sender, SigningPayload, TransactionError, family::bad};
-use alloy_primitives::{Signature, U256, eip191_hash_message, keccak256};
 use serde_json::{Value, json};
 use strongroom_domain::{Address, Network};
 
@@ -32,8 +33,8 @@ impl Messages for Ethereum {
     ) -> Result<String, TransactionError> {
         let address = address::address_of(&sender.point()?).map_err(bad)?;
         // The last byte says with which of two keys the signature verifies.
-        let forms =
-            [false, true].map(|odd| Signature::from_bytes_and_parity(signature, odd).to_string());
+        let forms = [false, true]
+            .map(|is_odd| SignatureWithParity { r_and_s: *signature, is_odd }.to_string());
         let is_valid =
             |form: &String| self.check_message(sender.network, &address, text, form).is_ok();
         forms.into_iter().find(is_valid).ok_or_else(|| invalid(&address))
@@ -47,8 +48,9 @@ impl Messages for Ethereum {
         signature: &str,
     ) -> Result<(), TransactionError> {
         // Clients' wallets sign the text itself (`personal_sign`), so both forms are valid.
-        let hashes = [TypedText::of(network, text)?.hash(), eip191_hash_message(text).0];
-        let signed = signature.parse::<Signature>().map_err(|_| invalid(address))?;
+        let prefixed = format!("\x19Ethereum Signed Message:\n{}{text}", text.len());
+        let hashes = [TypedText::of(network, text)?.hash(), keccak256(prefixed)];
+        let signed = SignatureWithParity::parse(signature).ok_or_else(|| invalid(address))?;
         let is_by_owner = |hash| sender(hash, &signed).as_ref() == Some(address);
         if hashes.iter().any(is_by_owner) { Ok(()) } else { Err(invalid(address)) }
     }
@@ -81,23 +83,23 @@ impl<'a> TypedText<'a> {
 
     /// The hash that the key signs.
     fn hash(&self) -> [u8; 32] {
-        keccak256(self.encode()).0
+        keccak256(self.encode())
     }
 
     /// EIP-712, "Definition of `hashStruct`" and "Definition of `domainSeparator`".
     fn encode(&self) -> Vec<u8> {
         let members = self.fields.iter().map(|(name, _)| format!("string {name}"));
         let message_type = format!("Statement({})", members.collect::<Vec<_>>().join(","));
-        let values = self.fields.iter().map(|(_, value)| keccak256(value).0);
-        let message: Vec<_> = [keccak256(message_type).0].into_iter().chain(values).collect();
+        let values = self.fields.iter().map(|(_, value)| keccak256(value));
+        let message: Vec<_> = [keccak256(message_type)].into_iter().chain(values).collect();
         let domain = [
-            keccak256("EIP712Domain(string name,uint256 chainId)").0,
-            keccak256(DOMAIN_NAME).0,
-            U256::from(self.chain.id).to_be_bytes::<32>(),
+            keccak256("EIP712Domain(string name,uint256 chainId)"),
+            keccak256(DOMAIN_NAME),
+            right_aligned(&self.chain.id.to_be_bytes()),
         ];
         let domain = keccak256(domain.concat());
         let message = keccak256(message.concat());
-        [[0x19_u8, 0x01].as_slice(), &domain.0, &message.0].concat()
+        [[0x19_u8, 0x01].as_slice(), &domain, &message].concat()
     }
 
     /// What `eth_signTypedData_v4` takes.

@@ -5,10 +5,12 @@
 
 mod address;
 mod assemble;
+mod encoding;
 mod message;
 mod network;
 mod plan;
 mod replace;
+mod signature;
 #[cfg(test)]
 mod tests;
 mod token;
@@ -21,6 +23,7 @@ pub(crate) use assemble::{signer_of, with_parity};
 pub use network::Chain;
 pub use plan::Quote;
 pub use replace::cancel;
+pub(crate) use signature::SignatureWithParity;
 pub use token::{
     MovedToken, TokenPayment, Transfer, asset_of, build_transfer, read_transfer, transfer,
 };
@@ -31,12 +34,26 @@ use crate::{
     AddressError, Context, Decoded, Estimate, Family, KeyError, Payee, Payer, Payment, PlanError,
     Planned, Sender, SignedTx, SigningPayload, Stuck, TransactionError, family::bad, key_address,
 };
-use alloy_consensus::{TxEip1559, transaction::RlpEcdsaDecodableTx};
+use encoding::Eip1559Fields;
+use sha3::{Digest as _, Keccak256};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Network, Spends, TokenId, key::ActiveKey,
     transfer::TransferRequest, wallet::SingleUse,
 };
+
+pub(crate) fn keccak256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
+    Keccak256::digest(bytes).into()
+}
+
+/// Returns the last `N` bytes, after zeros if there are fewer.
+fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
+    let mut aligned = [0; N];
+    for (target, byte) in aligned.iter_mut().rev().zip(bytes.iter().rev()) {
+        *target = *byte;
+    }
+    aligned
+}
 
 /// Networks that run the Ethereum Virtual Machine.
 #[derive(Clone, Copy, Debug)]
@@ -53,12 +70,12 @@ impl Family for Ethereum {
 
     fn payee(&self, network: Network, address: &Address) -> Option<Payee> {
         let account = address::account(network, address.as_str()).ok()?;
-        Some(Payee::Account(account.into_array()))
+        Some(Payee::Account(account))
     }
 
     fn forms(&self, _: Network, payee: &Payee) -> Vec<Address> {
         match payee {
-            Payee::Account(account) => address::spell((*account).into()).into_iter().collect(),
+            Payee::Account(account) => address::spell(*account).into_iter().collect(),
             Payee::Output(..) | Payee::Address => Vec::new(),
         }
     }
@@ -137,13 +154,8 @@ impl Family for Ethereum {
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
-        let (_, mut body) = raw.as_slice().split_first()?;
-        let (_, signature) = TxEip1559::rlp_decode_with_signature(&mut body).ok()?;
-        let mut signature_bytes = [0; 64];
-        let (r, s) = signature_bytes.split_at_mut(32);
-        r.copy_from_slice(&signature.r().to_be_bytes::<32>());
-        s.copy_from_slice(&signature.s().to_be_bytes::<32>());
-        Some(vec![signature_bytes])
+        let (_, signature) = Eip1559Fields::decode_signed(raw.as_slice()).ok()?;
+        Some(vec![signature.r_and_s])
     }
 
     fn plan(

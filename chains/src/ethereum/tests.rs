@@ -4,13 +4,14 @@
 mod stuck;
 
 use super::{
-    AssembleError, BuildError, Chain, DecodeError as E, Gas, MIN_GAS, UnsignedTx, address_of,
-    build, decode_signed, parse_address,
+    AssembleError, BuildError, Chain, DecodeError as E, Eip1559Fields, Gas, MIN_GAS,
+    SignatureWithParity, UnsignedTx, address_of, build, decode_signed, parse_address,
 };
 use crate::{AddressError, bitcoin::tests::intent};
 use alloy_consensus::{SignableTransaction, TxEip1559, TxLegacy, transaction::RlpEcdsaEncodableTx};
 use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Address as Account, TxKind, U256, keccak256};
+use alloy_rlp::Decodable as _;
 use k256::ecdsa::{Signature, SigningKey, signature::hazmat::PrehashSigner};
 use proptest::{collection::vec, prelude::*, sample::Index};
 use serde::Deserialize;
@@ -152,7 +153,7 @@ fn keys_payloads_and_signatures_match_eip_155() {
 
 /// Reads a changed example as a signer would.
 fn read(change: impl FnOnce(&mut TxEip1559)) -> Result<UnsignedTx, E> {
-    let mut payment = example().payment;
+    let mut payment = TxEip1559::decode(&mut &example().to_bytes().0[1..]).unwrap();
     change(&mut payment);
     UnsignedTx::parse(dev(), &payment.encoded_for_signing())
 }
@@ -190,6 +191,35 @@ fn a_second_encoding_extra_bytes_and_other_types_are_refused() {
     assert!(refused(&[&[2], bytes.as_slice()].concat()));
     let signed = example().assemble(&public_key(), &sign(&example().signing_hash()));
     assert!(refused(signed.unwrap().raw.as_slice()), "already signed");
+}
+
+#[test]
+fn signatures_in_hex_are_read_as_alloy_reads_them() {
+    for v in 0..=u8::MAX {
+        let digits = format!("{}{v:02x}", "1B".repeat(64));
+        for text in [format!("0x{digits}"), format!("{digits}00"), digits] {
+            let ours = SignatureWithParity::parse(&text).map(|signature| signature.to_string());
+            let theirs = text.parse::<alloy_primitives::Signature>().ok();
+            assert_eq!(ours, theirs.map(|signature| signature.to_string()), "{text}");
+        }
+    }
+}
+
+#[test]
+fn a_signed_transaction_has_one_encoding() {
+    let signature = SignatureWithParity { r_and_s: [1; 64], is_odd: false };
+    let raw = example().payment.encode_signed(&signature);
+    // The list's length is in its third byte, and `s` is its last item.
+    let ending_with = |end: &[u8]| {
+        let mut changed = [&raw[..raw.len() - 33], end].concat();
+        changed[2] = u8::try_from(changed.len() - 3).unwrap();
+        Eip1559Fields::decode_signed(&changed).map(drop)
+    };
+    assert_eq!(ending_with(&[0x82, 1, 1]), Ok(()));
+    assert_eq!(ending_with(&[0x82, 0, 1]), Err(E::NotCanonical), "a leading zero");
+    assert_eq!(ending_with(&[0x82, 1, 1, 0x80]), Err(E::NotCanonical), "a further field");
+    let too_long = [[0xa1].as_slice(), &[1; 33]].concat();
+    assert_eq!(ending_with(&too_long), Err(E::NotCanonical), "33 bytes");
 }
 
 #[test]
@@ -261,7 +291,7 @@ proptest! {
         max_fee in 0..u128::MAX / 21_000,
         priority in any::<Index>(),
     ) {
-        let to = super::address::spell(Account::from(to)).unwrap();
+        let to = super::address::spell(to).unwrap();
         let wanted = intent(Network::ETHEREUM_DEV, to, amount, u128::MAX);
         let capped = usize::try_from(max_fee).unwrap_or(usize::MAX - 1);
         let gas = gas(max_fee, priority.index(capped + 1) as u128);
@@ -273,6 +303,36 @@ proptest! {
         let signature = sign(&unsigned.signing_hash());
         let signed = unsigned.assemble(&public_key(), &signature).unwrap();
         prop_assert_eq!(unsigned.check_signed(&public_key(), &signed.raw), Ok(signed));
+    }
+
+    #[test]
+    fn transactions_and_addresses_are_written_as_alloy_does(
+        to in any::<[u8; 20]>(),
+        value in any::<u128>(),
+        input in vec(any::<u8>(), 0..200),
+        r in vec(any::<u8>(), 0..=32),
+        s in vec(any::<u8>(), 0..=32),
+        is_odd in any::<bool>(),
+    ) {
+        let mut theirs = TxEip1559::decode(&mut &example().to_bytes().0[1..]).unwrap();
+        theirs.to = TxKind::Call(Account::from(to));
+        theirs.value = U256::from(value);
+        theirs.input = input.clone().into();
+        let ours = Eip1559Fields { to, value, input, ..example().payment };
+        prop_assert_eq!(ours.encode(), theirs.encoded_for_signing());
+
+        let signature = alloy_primitives::Signature::new(
+            U256::from_be_slice(&r),
+            U256::from_be_slice(&s),
+            is_odd,
+        );
+        let mut raw: Vec<u8> = Vec::new();
+        theirs.eip2718_encode(&signature, &mut raw);
+        let our_signature = SignatureWithParity::parse(&signature.to_string()).unwrap();
+        prop_assert_eq!(Eip1559Fields::decode_signed(&raw), Ok((ours, our_signature)));
+
+        let address = super::address::spell(to).unwrap();
+        prop_assert_eq!(String::from(address), Account::from(to).to_checksum(None));
     }
 
     #[test]

@@ -2,9 +2,12 @@
 //! The three functions below, which pay somebody, are all that wallets call. `approve`, `setApprovalForAll`, `permit`,
 //! `transferFrom` and everything else have no form here, so nobody can sign them.
 
-use super::{BuildError, Chain, Gas, UnsignedTx, address, unsigned};
+use super::{
+    BuildError, Chain, Gas, UnsignedTx,
+    address::{self, Account},
+    right_aligned, unsigned,
+};
 use crate::{AddressError, Payment};
-use alloy_primitives::{Address as Account, U256};
 use strongroom_domain::{Address, Amount, Asset, Intent, Item, Network, Token, TokenId, Tokens};
 
 /// Calls `transfer(address,uint256)` of ERC-20. A call begins with the first four bytes of this text's Keccak-256.
@@ -85,9 +88,9 @@ pub fn read_transfer(data: &[u8]) -> Option<Transfer> {
 /// Writes the call data. Each argument has 32 bytes (Solidity's ABI specification, "Formal Specification of the
 /// Encoding"). Calls of ERC-20 leave out `from`, and those of ERC-721 leave out `amount`.
 pub(crate) fn encode(moved: MovedToken, from: Account, to: Account, amount: Amount) -> Vec<u8> {
-    let from = from.into_word().0;
-    let to = to.into_word().0;
-    let number = |number: u128| U256::from(number).to_be_bytes::<32>();
+    let from: [u8; 32] = right_aligned(&from);
+    let to: [u8; 32] = right_aligned(&to);
+    let number = |number: u128| right_aligned::<32>(&number.to_be_bytes());
     let amount = number(amount.units());
     let (function, arguments) = match moved {
         MovedToken::Erc20 => (TRANSFER, vec![to, amount]),
@@ -104,15 +107,16 @@ pub(crate) fn encode(moved: MovedToken, from: Account, to: Account, amount: Amou
 pub(crate) fn decode(data: &[u8]) -> Option<(MovedToken, Account, Account, Amount)> {
     let (function, arguments) = data.split_first_chunk::<4>()?;
     let (arguments, _) = arguments.as_chunks::<32>();
-    let account = |word: &[u8; 32]| Account::from_word(word.into());
-    let amount = |word: &[u8; 32]| U256::from_be_bytes(*word).try_into().map(Amount::new).ok();
+    // Both drop the first bytes of a word. The comparison at the end refuses it unless they are zeros.
+    let account = |word: &[u8; 32]| right_aligned::<20>(word);
+    let amount = |word: &[u8; 32]| Amount::new(u128::from_be_bytes(right_aligned(word)));
     let (moved, from, to, amount) = match (*function, arguments) {
-        (TRANSFER, [to, units]) => (MovedToken::Erc20, Account::ZERO, account(to), amount(units)?),
+        (TRANSFER, [to, units]) => (MovedToken::Erc20, [0; 20], account(to), amount(units)),
         (TRANSFER_ITEM, [from, to, item]) => {
             (MovedToken::Erc721(Item(*item)), account(from), account(to), Amount::new(1))
         }
         (TRANSFER_UNITS, [from, to, item, units, _, _]) => {
-            (MovedToken::Erc1155(Item(*item)), account(from), account(to), amount(units)?)
+            (MovedToken::Erc1155(Item(*item)), account(from), account(to), amount(units))
         }
         _ => return None,
     };
@@ -196,6 +200,8 @@ mod tests {
         let permit = CALL.replacen("a9059cbb", "d505accf", 1);
         let to_nobody = CALL.replacen("00000000", "00000001", 1);
         let too_much = CALL.replacen("0000000ee6b280", "0000000ee6b280ff", 1);
+        let above_128_bits = format!("{}01{}", &CALL[..102], &CALL[104..]);
+        assert_eq!(decode(&hex::decode(above_128_bits).unwrap()), None);
         for wrong in [approve.as_str(), &permit, &to_nobody, &too_much, &CALL[..134], ""] {
             assert_eq!(decode(&hex::decode(wrong).unwrap()), None, "{wrong}");
         }

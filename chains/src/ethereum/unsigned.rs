@@ -2,13 +2,13 @@
 //! a call that pays a token or an item.
 
 use super::{
-    Chain, address,
+    Chain, Eip1559Fields,
+    address::{self, Account},
+    encoding::malformed,
+    keccak256,
     token::{self, Transfer},
 };
 use crate::AddressError;
-use alloy_consensus::{SignableTransaction, TxEip1559};
-use alloy_primitives::{Address as Account, Bytes as Data, TxKind, U256, keccak256};
-use alloy_rlp::Decodable;
 use strongroom_domain::{Address, Amount, Bytes, Intent, Network, Refusal};
 
 /// The gas of a payment to an account without code (Yellow Paper, appendix G, `G_transaction`).
@@ -17,15 +17,12 @@ pub const MIN_GAS: u64 = 21_000;
 /// More than any payment needs.
 const MAX_BYTES: usize = 320;
 
-/// The transaction type of EIP-1559 (EIP-2718).
-const TYPE: u8 = 2;
-
 /// Has the right chain id, enough gas for a payment, a recipient, no access list, and either no
 /// data or a payment of a token.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsignedTx {
     pub(super) chain: Chain,
-    pub(super) payment: TxEip1559,
+    pub(super) payment: Eip1559Fields,
 }
 
 /// The gas limit and the prices for gas.
@@ -150,16 +147,15 @@ impl UnsignedTx {
         account_nonce: u64,
         gas: Gas,
     ) -> Result<Self, DecodeError> {
-        let payment = TxEip1559 {
+        let payment = Eip1559Fields {
             chain_id: chain.id,
             nonce: account_nonce,
             gas_limit: gas.limit,
             max_fee_per_gas: gas.max_fee,
             max_priority_fee_per_gas: gas.max_priority_fee,
-            to: TxKind::Call(call.to),
-            value: U256::from(call.amount.units()),
-            access_list: alloy_eips::eip2930::AccessList::default(),
-            input: Data::from(call.data),
+            to: call.to,
+            value: call.amount.units(),
+            input: call.data,
         };
         Self::of(chain, payment)
     }
@@ -167,37 +163,23 @@ impl UnsignedTx {
     /// Reads the form that is signed: `0x02 ‖ rlp([…])` with nine fields. Refuses everything that
     /// [`build`] would not have written.
     pub fn parse(chain: Chain, bytes: &[u8]) -> Result<Self, DecodeError> {
-        let refuse = |reason: &dyn ToString| DecodeError::NotEip1559 { reason: reason.to_string() };
         if bytes.len() > MAX_BYTES {
-            return Err(refuse(&"too long for a payment"));
+            return Err(malformed("too long for a payment"));
         }
-        let Some((&TYPE, mut body)) = bytes.split_first() else {
-            return Err(refuse(&"it does not begin with type byte 2"));
-        };
-        let payment = TxEip1559::decode(&mut body).map_err(|error| refuse(&error))?;
-        if payment.encoded_for_signing() != bytes {
-            return Err(DecodeError::NotCanonical);
-        }
-        Self::of(chain, payment)
+        Self::of(chain, Eip1559Fields::decode(bytes)?)
     }
 
-    /// Checks everything that this type promises.
-    pub(super) fn of(chain: Chain, payment: TxEip1559) -> Result<Self, DecodeError> {
+    /// Checks everything that this type promises, and the type of the fields doesn't.
+    pub(super) fn of(chain: Chain, payment: Eip1559Fields) -> Result<Self, DecodeError> {
         if payment.chain_id != chain.id {
             return Err(DecodeError::ChainId { actual: payment.chain_id, expected: chain.id });
         }
         if payment.gas_limit < MIN_GAS {
             return Err(DecodeError::GasLimit { actual: payment.gas_limit });
         }
-        if payment.to.is_create() {
-            return Err(DecodeError::NoRecipient);
-        }
-        let pays_token = token::read_transfer(&payment.input).is_some() && payment.value.is_zero();
+        let pays_token = token::read_transfer(&payment.input).is_some() && payment.value == 0;
         if !payment.input.is_empty() && !pays_token {
             return Err(DecodeError::CallData { actual: payment.input.len() });
-        }
-        if !payment.access_list.is_empty() {
-            return Err(DecodeError::AccessList);
         }
         let priority = payment.max_priority_fee_per_gas;
         let max = payment.max_fee_per_gas;
@@ -209,13 +191,12 @@ impl UnsignedTx {
         }
         let unsigned = Self { chain, payment };
         unsigned.fee()?;
-        unsigned.amount()?;
         Ok(unsigned)
     }
 
     /// The form that is signed.
     pub fn to_bytes(&self) -> Bytes {
-        self.payment.encoded_for_signing().into()
+        self.payment.encode().into()
     }
 
     pub const fn chain(&self) -> Chain {
@@ -239,7 +220,7 @@ impl UnsignedTx {
     pub fn pays(&self) -> Result<(Address, Amount), DecodeError> {
         match self.token()? {
             Some((_, Transfer { to, amount, .. })) => Ok((to, amount)),
-            None => Ok((self.recipient()?, self.amount()?)),
+            None => Ok((self.recipient()?, Amount::new(self.payment.value))),
         }
     }
 
@@ -251,8 +232,7 @@ impl UnsignedTx {
 
     /// The payee of native coins, or a token's contract.
     fn recipient(&self) -> Result<Address, DecodeError> {
-        let to = self.payment.to.to().ok_or(DecodeError::NoRecipient)?;
-        address::spell(*to).map_err(|_| DecodeError::NoRecipient)
+        address::spell(self.payment.to).map_err(|_| DecodeError::NoRecipient)
     }
 
     /// The maximum fee in wei.
@@ -260,12 +240,8 @@ impl UnsignedTx {
         self.gas().fee()
     }
 
-    fn amount(&self) -> Result<Amount, DecodeError> {
-        self.payment.value.try_into().map(Amount::new).map_err(|_| DecodeError::Money)
-    }
-
     /// The Keccak-256 hash that the wallet's key signs (EIP-1559).
     pub fn signing_hash(&self) -> [u8; 32] {
-        keccak256(self.payment.encoded_for_signing()).0
+        keccak256(self.payment.encode())
     }
 }

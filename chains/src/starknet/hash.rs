@@ -1,6 +1,6 @@
 //! Starknet's numbers, which are below 2^252, and its hashes.
 
-use alloy_primitives::keccak256;
+use crate::ethereum::keccak256;
 use starknet_types_core::{
     felt::Felt,
     hash::{Pedersen, Poseidon, StarkHash},
@@ -50,7 +50,7 @@ fn hash<Hasher: StarkHash>(words: &[Word]) -> Word {
 
 /// The last 250 bits of the Keccak-256. A contract's functions and events are identified by this hash of their name.
 pub fn keccak(text: &[u8]) -> Word {
-    let mut hash = keccak256(text).0;
+    let mut hash = keccak256(text);
     let [first, ..] = &mut hash;
     *first &= 0x03;
     hash

@@ -11,10 +11,9 @@ use super::{
 };
 use crate::{
     Message, Messages, Sender, SigningPayload, TransactionError,
-    ethereum::{signer_of, with_parity},
+    ethereum::{SignatureWithParity, signer_of, with_parity},
     family::bad,
 };
-use alloy_primitives::Signature;
 use serde_json::{Value, json};
 use strongroom_domain::{Address, Network};
 
@@ -50,7 +49,7 @@ impl Messages for Starknet {
         let invalid =
             || bad(format!("this is not the signature of {address} for this text (SNIP-12)"));
         let parsed = parse(network, address.as_str()).map_err(|_| invalid())?;
-        let signature: Signature = signature.parse().map_err(|_| invalid())?;
+        let signature = SignatureWithParity::parse(signature).ok_or_else(invalid)?;
         let key = signer_of(&hash(&Chain::of(network)?, &parsed, text), &signature);
         let account = key.and_then(|key| Account::of(network, &key).ok());
         if account.is_some_and(|account| account.address == parsed) {

@@ -31,7 +31,7 @@ pub(super) fn assemble(
     raw.push(u8::try_from(signatures.len()).map_err(bad)?);
     for (message, signature) in messages.iter().zip(signatures) {
         let signature = with_parity(&account.key, message, signature).map_err(bad)?;
-        raw.extend(signature.as_bytes());
+        raw.extend(signature.to_bytes());
     }
     raw.extend(unsigned.as_slice());
     Ok(SignedTx { raw: raw.into(), id: hex::encode(transaction.hash(&account)) })

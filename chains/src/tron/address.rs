@@ -40,5 +40,5 @@ pub fn spell(account: &Account) -> Result<Address, AddressError> {
 
 /// The account of a compressed secp256k1 key.
 pub(super) fn of_key(key: &[u8; 33]) -> Result<Account, KeyError> {
-    Ok(account_of(key)?.into_array())
+    account_of(key)
 }

@@ -4,10 +4,9 @@
 use super::{Tron, address};
 use crate::{
     Message, Messages, Sender, SigningPayload, TransactionError,
-    ethereum::{signer_of, with_parity},
+    ethereum::{SignatureWithParity, keccak256, signer_of, with_parity},
     family::bad,
 };
-use alloy_primitives::{Signature, keccak256};
 use strongroom_domain::{Address, Network};
 
 impl Messages for Tron {
@@ -35,7 +34,7 @@ impl Messages for Tron {
         text: &str,
         signature: &str,
     ) -> Result<(), TransactionError> {
-        let signature = signature.parse::<Signature>().ok();
+        let signature = SignatureWithParity::parse(signature);
         let key = signature.and_then(|signature| signer_of(&hash(text), &signature));
         let signer = key.and_then(|key| address::spell(&address::of_key(&key).ok()?).ok());
         if signer.as_ref() == Some(address) {
@@ -49,5 +48,5 @@ impl Messages for Tron {
 
 fn hash(text: &str) -> [u8; 32] {
     let start = format!("\x19TRON Signed Message:\n{}", text.len());
-    keccak256([start.as_bytes(), text.as_bytes()].concat()).0
+    keccak256([start.as_bytes(), text.as_bytes()].concat())
 }

@@ -23,7 +23,7 @@ pub(super) fn assemble(
     let id = transaction::id(unsigned.as_slice());
     let signature = with_parity(&sender.point()?, &id, signature).map_err(bad)?;
     let raw = Writer::default().bytes(RAW_DATA, unsigned.as_slice());
-    let raw = raw.bytes(SIGNATURE, &signature.as_bytes());
+    let raw = raw.bytes(SIGNATURE, &signature.to_bytes());
     Ok(SignedTx { raw: raw.0.into(), id: hex::encode(id) })
 }
 

@@ -114,7 +114,7 @@ impl Transaction {
         } else {
             let (moved, _, payee, amount) = decode_call(message.bytes(CALL_DATA)?)?;
             let token = Call { contract: recipient, fee_limit: raw.number(FEE_LIMIT)? };
-            (moved == MovedToken::Erc20).then_some((payee.into_array(), amount, Some(token)))?
+            (moved == MovedToken::Erc20).then_some((payee, amount, Some(token)))?
         };
         let block = (block_number, block_id);
         Some(Self { block, expires_ms, mark, from, to, amount, token })
@@ -131,8 +131,7 @@ impl Transaction {
                 (PAY_TYPE, PAY_MESSAGE, message, 0)
             }
             Some(Call { contract, fee_limit }) => {
-                let data =
-                    encode_call(MovedToken::Erc20, self.from.into(), self.to.into(), self.amount);
+                let data = encode_call(MovedToken::Erc20, self.from, self.to, self.amount);
                 let message = from.bytes(RECIPIENT, &address::write(&contract));
                 (CALL_TYPE, CALL_MESSAGE, message.bytes(CALL_DATA, &data), fee_limit)
             }

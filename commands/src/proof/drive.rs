@@ -146,7 +146,8 @@ impl Proofs {
             let able_signers = self.signers.able_signers(key);
             let able_signers = holders.iter().filter(|id| able_signers.contains(id)).count();
             wait(format!(
-                "{threshold} holders must show that the key can sign, but only {able_signers} can be reached"
+                "{threshold} holders must show that the key can sign, but only {able_signers} can be reached \
+                 and run an admitted program"
             ))
         })?;
         let at_least = self.bus.log().head().position.get();

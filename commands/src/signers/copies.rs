@@ -1,7 +1,7 @@
 //! Asks signers for their copies of the log, so that a server notices lost entries and gets them back. The server signs
 //! the last entry of each message to a signer. Only that signature is believed, never the signer itself.
 
-use super::{ClientIdentity, Limits, SignerEndpoint, TlsError, link::Link, peer::Peer};
+use super::{Limits, SignerEndpoint, link::Link, peer::Peer};
 use crate::Bus;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
@@ -11,6 +11,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_ledger::{Chain, export::Writer};
+use strongroom_signer_connection::TlsKey;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout_at},
@@ -55,20 +56,16 @@ pub struct SignerCopies {
 }
 
 impl SignerCopies {
-    pub fn new(
-        bus: &Bus,
-        identity: &ClientIdentity,
-        endpoints: Vec<SignerEndpoint>,
-    ) -> Result<Self, TlsError> {
+    pub fn new(bus: &Bus, tls_key: &TlsKey, endpoints: Vec<SignerEndpoint>) -> Self {
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = Vec::new();
         for endpoint in endpoints {
-            let peer = Peer::new(identity, endpoint, Arc::clone(&changed), Limits::default())?;
+            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed), Limits::default());
             if bus.read(|state| peer.enrolled(state).is_ok()) {
                 peers.push(peer);
             }
         }
-        Ok(Self { bus: bus.clone(), peers })
+        Self { bus: bus.clone(), peers }
     }
 
     /// Asks all signers. Waits for one answer however long it takes, and five seconds longer for the others. Returns at
@@ -112,8 +109,8 @@ impl SignerCopies {
     }
 
     async fn connect(&self, peer: &Peer) -> Result<Link, String> {
-        let certificate = self.bus.read(|state| peer.enrolled(state))?;
-        Box::pin(peer.connect(certificate)).await
+        let identity_key = self.bus.read(|state| peer.enrolled(state))?;
+        Box::pin(peer.connect(identity_key)).await
     }
 
     /// Writes the signer's entries after `last` up to the claimed one. Fails unless their hashes lead from the one to the

@@ -1,6 +1,6 @@
-//! The job that watches signers: whether they can be reached, whether their clocks are right, and
-//! whether they can use their keys. A signer whose HSM or Vault doesn't respond isn't asked for
-//! signatures until it says that it can use the key.
+//! The job that watches signers: whether they can be reached, whether their clocks are right, whether their
+//! programs are admitted, and whether they can use their keys. A signer whose HSM or Vault doesn't respond
+//! isn't asked for signatures until it says that it can use the key.
 
 use super::{Signers, peer::SignerConnection};
 use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    KeyId, Rule, SignerId,
+    KeyId, Rule, SignerId, Stream,
     charter::Role,
     protocol::{Order, Reply},
 };
@@ -63,7 +63,10 @@ impl Job for SignerHealth {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Item> {
-        if wakeup == Wakeup::Signers { self.items() } else { vec![] }
+        match wakeup {
+            Wakeup::Signers | Wakeup::Entry(Stream::Charter | Stream::Signer(_)) => self.items(),
+            Wakeup::Entry(_) | Wakeup::Block(_) => vec![],
+        }
     }
 
     fn dependency(&self, item: &Item) -> String {
@@ -72,7 +75,15 @@ impl Job for SignerHealth {
 
     async fn step(&self, item: &Item, (): &mut ()) -> Result<Next, StepError> {
         match item.key {
-            None => self.0.check_connection(item.signer),
+            None => {
+                // A wrong clock also keeps the report out of the log, so the alarm about the clock comes first.
+                let next = self.0.check_connection(item.signer)?;
+                Ok(if matches!(next, Next::Done) {
+                    self.0.check_program(item.signer)
+                } else {
+                    next
+                })
+            }
             Some(key) => self.0.check_key(item.signer, key).await,
         }
     }
@@ -84,6 +95,8 @@ impl Signers {
     pub fn able_signers(&self, key: KeyId) -> BTreeSet<SignerId> {
         let mut able_signers = self.connected_signers();
         able_signers.extend(self.offline());
+        let not_admitted = self.not_admitted();
+        able_signers.retain(|signer| !not_admitted.contains_key(signer));
         let unusable_keys = self.0.health.unusable_keys();
         able_signers.retain(|signer| !unusable_keys.contains_key(&(*signer, key)));
         able_signers
@@ -94,7 +107,7 @@ impl Signers {
         let unusable_keys =
             self.unusable_keys().into_iter().filter(|((_, sick_key), _)| *sick_key == key);
         let unusable_keys = unusable_keys.map(|((signer, _), reason)| (signer, reason));
-        unusable_keys.chain(self.disconnected_signers()).collect()
+        unusable_keys.chain(self.not_admitted()).chain(self.disconnected_signers()).collect()
     }
 
     /// Returns the signers that can't use a key, and why.

@@ -8,9 +8,9 @@ mod health;
 mod link;
 mod offline;
 mod peer;
+pub(crate) mod programs;
 mod push;
 pub(crate) mod session;
-mod tls;
 mod turns;
 mod witness;
 
@@ -18,7 +18,6 @@ pub use copies::{HeadSigner, SignerClaim, SignerCopies};
 pub use error::OrderError;
 pub use figures::{SignerFigures, TimedOrder};
 pub use health::SignerHealth;
-pub use tls::{ClientIdentity, TlsError};
 pub use turns::Turns;
 
 use self::{
@@ -42,6 +41,7 @@ use strongroom_domain::{
     KeyId, Rule, SignerId,
     protocol::{Order, Reply},
 };
+use strongroom_signer_connection::TlsKey;
 use tokio::{sync::watch, task::JoinSet};
 
 /// Time limits of the connections to signers.
@@ -80,7 +80,7 @@ impl Default for Limits {
     }
 }
 
-/// The address of a signer. The charter has the hash of the certificate that it must present.
+/// The address of a signer. The charter has the key with which it must sign the handshake.
 pub struct SignerEndpoint {
     pub signer: SignerId,
     /// `host:port`.
@@ -111,24 +111,24 @@ impl Signers {
     /// and the checkpoints of `board` to them.
     pub fn start(
         bus: &Bus,
-        identity: &ClientIdentity,
+        tls_key: &TlsKey,
         endpoints: Vec<SignerEndpoint>,
         board: &Board,
         head_signer: &Arc<dyn HeadSigner>,
-    ) -> Result<Self, TlsError> {
+    ) -> Self {
         let limits = Limits::default();
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = BTreeMap::new();
         let mut tasks = JoinSet::new();
         for endpoint in endpoints {
             let signer = endpoint.signer;
-            let peer = Peer::new(identity, endpoint, Arc::clone(&changed), limits)?;
+            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed), limits);
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
             tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), board.clone(), head_signer));
             peers.insert(signer, peer);
         }
-        Ok(Self(Arc::new(Inner {
+        Self(Arc::new(Inner {
             bus: bus.clone(),
             clock: bus.clock(),
             peers,
@@ -139,7 +139,7 @@ impl Signers {
             recent_orders: RecentOrders::default(),
             turns: Mutex::default(),
             _tasks: tasks,
-        })))
+        }))
     }
 
     /// Returns the signers that are connected.

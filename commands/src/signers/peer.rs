@@ -1,11 +1,11 @@
 //! What the server knows of one signer, and how it connects to it. The charter must name the
-//! signer's certificate.
+//! signer's identity key.
 
-use super::{ClientIdentity, Limits, SignerEndpoint, TlsError, link::Link, tls::client_config};
+use super::{Limits, SignerEndpoint, link::Link, programs::HeardProgram};
 use rustls::pki_types::ServerName;
-use std::sync::Arc;
-use strongroom_domain::{Digest, SignerId, State};
-use strongroom_signer_connection::TLS_NAME;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use strongroom_domain::{SignerId, State};
+use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{net::TcpStream, sync::watch, time::timeout};
 use tokio_rustls::TlsConnector;
 
@@ -64,32 +64,36 @@ pub(super) struct Peer {
     pub(super) connection: watch::Sender<SignerConnection>,
     pub(super) limits: Limits,
     address: String,
-    identity: ClientIdentity,
+    tls_key: TlsKey,
     /// Wakes the jobs that wait for signers.
     changed: Arc<watch::Sender<u64>>,
     /// The reason why the signer seems to have another log, if it does.
     other_log: watch::Sender<Option<String>>,
+    heard_program: Mutex<HeardProgram>,
 }
 
 impl Peer {
     pub(super) fn new(
-        identity: &ClientIdentity,
+        tls_key: &TlsKey,
         endpoint: SignerEndpoint,
         changed: Arc<watch::Sender<u64>>,
         limits: Limits,
-    ) -> Result<Self, TlsError> {
-        // A key that TLS can't use must stop the server's start, and not only each connection.
-        client_config(identity, Digest::ZERO)?;
+    ) -> Self {
         let reason = "not tried yet".to_owned();
-        Ok(Self {
+        Self {
             signer: endpoint.signer,
             connection: watch::Sender::new(SignerConnection::Disconnected { reason, action: None }),
             limits,
             address: endpoint.address,
-            identity: identity.clone(),
+            tls_key: tls_key.clone(),
             changed,
             other_log: watch::Sender::new(None),
-        })
+            heard_program: Mutex::default(),
+        }
+    }
+
+    pub(super) fn heard_program(&self) -> MutexGuard<'_, HeardProgram> {
+        self.heard_program.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records that the signer has seen another log than ours, which ends its session.
@@ -141,26 +145,27 @@ impl Peer {
         }
     }
 
-    /// Returns the SHA-256 of the certificate under which the charter enrols this signer.
-    pub(super) fn enrolled(&self, state: &State) -> Result<Digest, String> {
+    /// Returns the identity key under which the charter enrols this signer.
+    pub(super) fn enrolled(&self, state: &State) -> Result<[u8; 32], String> {
         let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
         let enrolment = charter.signers.get(&self.signer);
         let enrolment = enrolment.ok_or("the charter does not enrol it")?;
-        enrolment
-            .certificate()
-            .ok_or_else(|| "the charter enrols it as an offline signer".to_owned())
+        if enrolment.is_offline() {
+            return Err("the charter enrols it as an offline signer".to_owned());
+        }
+        enrolment.identity_key.array().ok_or_else(|| "its identity key is malformed".to_owned())
     }
 
-    /// Connects to the holder of the certificate with this SHA-256, including the TLS handshake.
-    pub(super) async fn connect(&self, certificate: Digest) -> Result<Link, String> {
-        let tls = client_config(&self.identity, certificate).map_err(|error| error.to_string())?;
-        let connecting = async {
+    /// Connects to the holder of this key, including the TLS handshake.
+    pub(super) async fn connect(&self, identity_key: [u8; 32]) -> Result<Link, String> {
+        let tls = connecting(&self.tls_key, identity_key).map_err(|error| error.to_string())?;
+        let handshake = async {
             let socket = TcpStream::connect(&self.address).await?;
             socket.set_nodelay(true)?;
             let name = ServerName::try_from(TLS_NAME).map_err(std::io::Error::other)?;
-            TlsConnector::from(tls).connect(name, socket).await
+            TlsConnector::from(Arc::new(tls)).connect(name, socket).await.map_err(explain_handshake)
         };
-        match timeout(self.limits.connect, connecting).await {
+        match timeout(self.limits.connect, handshake).await {
             Ok(Ok(stream)) => Ok(Link::open(stream, self.limits)),
             Ok(Err(error)) => Err(format!("{}: {error}", self.address)),
             Err(_late) => Err(format!("{}: no connection in time", self.address)),

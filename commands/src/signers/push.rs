@@ -5,6 +5,7 @@ use super::{
     copies::{HeadSigner, sign_head},
     link::Link,
     peer::{Peer, SignerConnection},
+    programs::record_report,
     witness::has_other_log,
 };
 use crate::{
@@ -15,9 +16,10 @@ use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration}
 use strongroom_domain::{
     Actor, Command, Digest, Head, Rule,
     protocol::{LogEntry, Order, Reply},
+    signer::ProgramReport,
 };
 use strongroom_store::{Position, ReadError, Record};
-use tokio::time::{sleep, timeout};
+use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 /// The maximum number of entries in one message.
 const MAX_MESSAGE_ENTRIES: usize = 512;
@@ -72,7 +74,7 @@ pub(super) async fn keep(
             }
             SessionEnd::OtherLog(reason) => SignerConnection::OtherLog { reason },
         });
-        record(&peer, &bus, Command::LoseSigner { signer, reason }).await;
+        record_loss(&peer, &bus, reason).await;
         pause = if reached { peer.limits.shortest_pause } else { longer(&peer, pause) };
         sleep(pause).await;
     }
@@ -82,12 +84,13 @@ fn longer(peer: &Peer, pause: Duration) -> Duration {
     pause.saturating_mul(2).min(peer.limits.longest_pause)
 }
 
-/// Records in the log whether the signer is connected. The domain ignores repetitions.
-async fn record(peer: &Peer, bus: &Bus, command: Command) {
+/// Records in the log that the signer is not connected. The domain ignores repetitions.
+async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
     let enrolled = bus.read(|state| peer.enrolled(state).is_ok());
     if !enrolled {
         return;
     }
+    let command = Command::LoseSigner { signer: peer.signer, reason };
     if let Err(error) = bus.execute(Request::new(command, Actor::Saga)).await {
         tracing::warn!(signer = %peer.signer, %error, "can't record whether a signer is connected");
     }
@@ -102,9 +105,9 @@ async fn session(
     head_signer: &dyn HeadSigner,
     reached: &mut bool,
 ) -> Result<Infallible, SessionEnd> {
-    let certificate = bus.read(|state| peer.enrolled(state)).map_err(SessionEnd::Lost)?;
+    let identity_key = bus.read(|state| peer.enrolled(state)).map_err(SessionEnd::Lost)?;
     peer.forget_other_log();
-    let link = Arc::new(peer.connect(certificate).await.map_err(SessionEnd::Lost)?);
+    let link = Arc::new(peer.connect(identity_key).await.map_err(SessionEnd::Lost)?);
     let news = board.news();
     let unsent = VecDeque::new();
     let last = 0;
@@ -145,7 +148,7 @@ impl Conversation<'_> {
         let bus = self.bus;
         let link = self.link;
         // A signer with another log must get nothing of ours, so this is checked first.
-        let (genesis, mut head) = status(peer, bus, link).await?;
+        let SignerStatus { genesis, mut head, .. } = status(peer, bus, link).await?;
         check_genesis(bus, genesis).await?;
         check_is_in_our_log(bus, head).await?;
         // These show the signer how old the entries are that it missed.
@@ -153,13 +156,14 @@ impl Conversation<'_> {
         let caught_up = bus.log().head().position;
         let next = head.position.next().unwrap_or(Position::LAST);
         let mut entries = bus.log().subscribe(next);
+        let mut next_status = self.next_status();
         loop {
             self.is_following |= head.position >= caught_up;
             self.set_connection(head);
             if !*reached && head.position >= caught_up {
                 *reached = true;
                 tracing::info!(signer = %peer.signer, position = %head.position, "signer reached");
-                record(peer, bus, Command::ReachSigner { signer: peer.signer }).await;
+                record_report(peer, bus, self.check_status(head).await?).await;
             }
             self.send_checkpoints(head).await?;
             tokio::select! {
@@ -182,18 +186,36 @@ impl Conversation<'_> {
                 Ok(()) = self.news.changed(), if self.unsent.is_empty() => {}
                 reason = link.closed() => return Err(SessionEnd::Lost(reason)),
                 reason = peer.other_log() => return Err(SessionEnd::OtherLog(reason)),
-                () = sleep(peer.limits.keep_alive) => {
-                    let (_, new_head) = status(peer, bus, link).await?;
-                    // Nobody else should send entries to the signer, so its head must still be the
-                    // same.
-                    if new_head != head {
-                        check_is_in_our_log(bus, new_head).await?;
-                        let reason = format!("its log grew by itself to {}", new_head.position);
-                        return Err(SessionEnd::Lost(reason));
+                // This also ends a read of our own log that hangs, so it runs while the signer catches up, too.
+                () = sleep_until(next_status) => {
+                    let report = self.check_status(head).await?;
+                    if *reached {
+                        record_report(peer, bus, report).await;
                     }
+                    next_status = self.next_status();
                 }
             }
         }
+    }
+
+    fn next_status(&self) -> Instant {
+        let now = Instant::now();
+        now.checked_add(self.peer.limits.keep_alive).unwrap_or(now)
+    }
+
+    /// Checks that the signer still answers, and returns what it says it runs.
+    async fn check_status(&self, head: Head) -> Result<Option<ProgramReport>, SessionEnd> {
+        let SignerStatus { head: new_head, report, .. } =
+            status(self.peer, self.bus, self.link).await?;
+        // Nobody else should send entries to the signer, so its head must still be the same.
+        if new_head != head {
+            check_is_in_our_log(self.bus, new_head).await?;
+            return Err(SessionEnd::Lost(format!(
+                "its log grew by itself to {}",
+                new_head.position
+            )));
+        }
+        Ok(report)
     }
 
     fn set_connection(&self, head: Head) {
@@ -257,12 +279,20 @@ impl Conversation<'_> {
     }
 }
 
-/// Asks for the signer's genesis and head. Also records what time the signer's clock shows.
-async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<(Option<Digest>, Head), SessionEnd> {
+/// The parts of [`Reply::Status`] that a session needs.
+struct SignerStatus {
+    genesis: Option<Digest>,
+    head: Head,
+    report: Option<ProgramReport>,
+}
+
+/// Asks for the signer's status. Also remembers its program, and what time its clock shows.
+async fn status(peer: &Peer, bus: &Bus, link: &Link) -> Result<SignerStatus, SessionEnd> {
     match link.ask(&Order::Status).await {
-        Ok(Reply::Status { signer, genesis, head, now, .. }) if signer == peer.signer => {
+        Ok(Reply::Status { signer, genesis, head, now, report, .. }) if signer == peer.signer => {
             bus.clock().hear(signer, now);
-            Ok((genesis, head))
+            peer.heard_program().program = report.as_ref().map(|report| report.running.program);
+            Ok(SignerStatus { genesis, head, report: report.map(|report| *report) })
         }
         Ok(Reply::Status { signer, .. }) => {
             Err(SessionEnd::Lost(format!("it says that it is signer {signer}")))

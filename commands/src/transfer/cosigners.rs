@@ -14,6 +14,7 @@ use super::{
 };
 use crate::{
     ChainNodes,
+    signers::programs::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
 use futures::future::join_all;
@@ -266,13 +267,10 @@ impl Transfers {
         };
         let mut attempt = stored.parse().map_err(|error| StepError::Failed(error.to_string()))?;
         let trusted = self.bus.read(|state| trusted_holders(state, &stored.key));
-        let current_signers: BTreeSet<_> = attempts.current.signers.iter().collect();
-        // If a signer was quarantined or released, the same transaction is authorised for the signers that are trusted
-        // now. Signatures that were made before stay valid.
         if attempt.missing_cosigners() > 0
-            && trusted.iter().collect::<BTreeSet<_>>() != current_signers
+            && let Some(next) = self.follow_holders(id, attempts, &stored.key, &trusted).await?
         {
-            return self.ask_others(id, attempts, trusted).await;
+            return Ok(next);
         }
         // Signers refuse an attempt until enough witnesses have cosigned the entry that authorised
         // it.
@@ -327,6 +325,29 @@ impl Transfers {
         self.wait_for_cosigners(attempts, &attempt, &stored.key, &mut memory.signing).await
     }
 
+    /// Authorises the same transaction for other signers, if one was quarantined, released or admitted since the last
+    /// attempt. Signatures that were made before stay valid. Returns `None` if the attempt goes on. A signer whose
+    /// program is no longer admitted causes no new attempt, because it may finish its work.
+    async fn follow_holders(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        key: &ActiveKey,
+        trusted: &[SignerId],
+    ) -> Result<Option<Next>, StepError> {
+        let current = &attempts.current.signers;
+        let admitted = self.signers.admitted(trusted);
+        let has_quarantined = current.iter().any(|signer| !trusted.contains(signer));
+        if !has_quarantined && admitted.iter().all(|signer| current.contains(signer)) {
+            return Ok(None);
+        }
+        // A new attempt would be refused. The current one can still be finished, unless it names a quarantined signer.
+        if let Some(wait) = self.too_few_admitted(key, trusted) {
+            return Ok(has_quarantined.then_some(Next::Wait(wait)));
+        }
+        self.ask_others(id, attempts, admitted).await.map(Some)
+    }
+
     /// Returns the signers that can still sign the attempt. Those that can be reached now come first.
     fn signers_to_ask(
         &self,
@@ -339,7 +360,8 @@ impl Transfers {
         let reachable = self.signers.able_signers(key);
         let mut signers = trusted;
         signers.retain(|signer| {
-            !attempt.has_signed(*signer)
+            attempts.current.signers.contains(signer)
+                && !attempt.has_signed(*signer)
                 && !attempts.refused.contains(signer)
                 && !unable.contains_key(&(*signer, key))
         });
@@ -417,13 +439,20 @@ impl Transfers {
             reason = format!("{reason}; cosigners who can still sign: {}", others.join(", "));
         }
         let missing = attempt.missing_cosigners();
-        if signers.len() >= missing {
-            return self.signers.missing(reason, &signers);
+        // Nobody asks a signer whose program isn't admitted, unless the attempt names it already.
+        let admitted = self.signers.admitted(&signers);
+        let mut awaited = signers.clone();
+        awaited.retain(|id| admitted.contains(id) || attempts.current.signers.contains(id));
+        if awaited.len() >= missing {
+            return self.signers.missing(reason, &awaited);
         }
         if signers.len().saturating_add(others.len()) >= missing {
-            let action = "export the PSBT, let a cosigner sign it, and import it again";
-            let wait = self.wait(SHORT_WAIT, reason);
-            return Ok(Next::Wait(wait.alarm(Role::Initiator, action)));
+            let (role, action) = if awaited.len().saturating_add(others.len()) >= missing {
+                (Role::Initiator, "export the PSBT, let a cosigner sign it, and import it again")
+            } else {
+                (Role::Administrator, ADMIT_OR_UPDATE)
+            };
+            return Ok(Next::Wait(self.wait(SHORT_WAIT, reason).alarm(role, action)));
         }
         // If an attempt was ever signed, it may be on the chain, so only a quorum can end the transfer.
         if attempts.complete.is_empty() && attempts.returns.is_none() {

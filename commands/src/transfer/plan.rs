@@ -8,7 +8,8 @@ use super::{
 use crate::{
     ChainNodes, Request,
     chain_nodes::no_node,
-    worker::{Next, StepError},
+    signers::programs::ADMIT_OR_UPDATE,
+    worker::{Next, StepError, Wait},
 };
 use futures::poll;
 use std::{
@@ -89,6 +90,9 @@ impl Transfers {
             Ok(loaded) => loaded,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
+        if let Some(wait) = self.too_few_admitted(&payer.key, &holders) {
+            return Ok(Next::Wait(wait));
+        }
         let signers = self.first_signers(&payer.key, &holders)?;
         if request.has_change()
             && let Some(next) = self.derive_change_address(wallet).await?
@@ -120,6 +124,21 @@ impl Transfers {
         Ok(Next::Continue)
     }
 
+    /// Waits with an alarm if some holders run a program that isn't admitted, and the others are too few to sign.
+    pub(super) fn too_few_admitted(&self, key: &ActiveKey, holders: &[SignerId]) -> Option<Wait> {
+        let admitted = self.signers.admitted(holders).len();
+        let needed = usize::from(key.plan.threshold).saturating_sub(key.cosigners.len());
+        if admitted == holders.len() || admitted >= needed {
+            return None;
+        }
+        let reason = format!(
+            "{needed} of the key's holders must sign, but only {admitted} run an admitted program"
+        );
+        let wait = self.wait(self.settings.look_every, reason);
+        let cause = format!("the programs of the holders of key {}", key.plan.key);
+        Some(wait.alarm(Role::Administrator, ADMIT_OR_UPDATE).shared(cause))
+    }
+
     /// Returns the signers of the first attempt. A multisig wallet names all of its signers, because any
     /// `threshold` of them and the other cosigners will do.
     fn first_signers(
@@ -131,7 +150,7 @@ impl Transfers {
         let threshold = usize::from(key.plan.threshold);
         let signers = if is_multisig(key) {
             let possible_signers = holders.len().saturating_add(key.cosigners.len());
-            (possible_signers >= threshold).then(|| holders.to_vec())
+            (possible_signers >= threshold).then(|| self.signers.admitted(holders))
         } else {
             self.signers.choose(id, holders, threshold)
         };

@@ -170,7 +170,7 @@ impl Transfers {
             Ok(planned) => planned,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
-        let signers = self.signers_of_replacement(attempts, &key, holders);
+        let signers = self.signers_of_replacement(attempts, &key, &holders);
         let Planned { unsigned, fee } = match planned {
             Ok(planned) => planned,
             Err(plan_error) => return self.not_replaced(id, attempts, cancels, plan_error).await,
@@ -179,6 +179,9 @@ impl Transfers {
         let (node, _) = self.node(network)?;
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
             return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
+        }
+        if let Some(wait) = self.too_few_admitted(&key, &holders) {
+            return Ok(Next::Wait(wait));
         }
         let too_few = || StepError::Unavailable("too few signers can be reached".to_owned());
         let attempt = AttemptAuthorised {
@@ -255,10 +258,10 @@ impl Transfers {
         &self,
         attempts: &Attempts,
         key: &ActiveKey,
-        holders: Vec<SignerId>,
+        holders: &[SignerId],
     ) -> Option<Vec<SignerId>> {
         if matches!(key.plan.protocol.custody(), Custody::Cosigners) {
-            return Some(holders);
+            return Some(self.signers.admitted(holders));
         }
         let threshold = usize::from(key.plan.threshold);
         let reachable = self.signers.able_signers(attempts.current.key);
@@ -267,7 +270,7 @@ impl Transfers {
         if current_signers.len() == threshold && current_signers.iter().all(can_sign) {
             return Some(current_signers.clone());
         }
-        self.signers.choose(attempts.current.key, &holders, threshold)
+        self.signers.choose(attempts.current.key, holders, threshold)
     }
 
     /// Returns the newest signed attempt that waits in the mempool and can have a child. Used if the node doesn't

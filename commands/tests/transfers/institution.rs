@@ -10,12 +10,13 @@ use strongroom_commands::Bus;
 use strongroom_commands::checkpoints::{
     Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Settings,
 };
-use strongroom_commands::signers::{ClientIdentity, HeadSigner, Signers};
+use strongroom_commands::signers::{HeadSigner, Signers};
 use strongroom_commands::worker::Worker;
 use strongroom_domain::key::{Confirmed, Protocol, RoundPublished};
 use strongroom_domain::{
     Address, Bytes, Command, FundsModel, KeyId, Network, SignatureKind, SignerId, statement,
 };
+use strongroom_signer_connection::TlsKey;
 use strongroom_store::MemoryLog;
 use uuid::Uuid;
 
@@ -121,10 +122,9 @@ impl Institution {
     }
 }
 
-/// A certificate and its key, as PEM.
-pub(crate) fn certificate() -> (String, String) {
-    let made = rcgen::generate_simple_self_signed(["strongroom".to_owned()]).unwrap();
-    (made.cert.pem(), made.signing_key.serialize_pem())
+/// The key with which the server connects to signers.
+pub(crate) fn server_key() -> TlsKey {
+    TlsKey::from_seed(&[7; 32])
 }
 
 /// No checkpoint is signed or cosigned, because transfers wait before they need one.
@@ -158,11 +158,9 @@ impl CheckpointKeeper for Nobody {
 
 /// Connections to no signers.
 pub(crate) fn unreachable_signers(bus: &Bus) -> (Signers, Checkpoints) {
-    let (certificate, key) = certificate();
-    let identity = ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
     let board = Board::new(None);
     let head_signer: Arc<dyn HeadSigner> = Arc::new(Nobody);
-    let signers = Signers::start(bus, &identity, Vec::new(), &board, &head_signer).unwrap();
+    let signers = Signers::start(bus, &server_key(), Vec::new(), &board, &head_signer);
     let parts = CheckpointParts {
         bus: bus.clone(),
         board,

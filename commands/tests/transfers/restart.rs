@@ -2,11 +2,11 @@
 //! give the reason, and append nothing.
 
 use crate::house::clock;
-use crate::institution::{Institution, certificate, unreachable_signers};
+use crate::institution::{Institution, unreachable_signers};
 use std::sync::Arc;
 use std::time::Duration;
 use strongroom_commands::deadlines::Deadlines;
-use strongroom_commands::signers::{ClientIdentity, OrderError, TlsError};
+use strongroom_commands::signers::OrderError;
 use strongroom_commands::transfer::{Settings, Transfers};
 use strongroom_commands::worker::{Job as _, Worker};
 use strongroom_commands::{Bus, ChainNodes};
@@ -85,15 +85,4 @@ async fn a_signer_without_an_address_is_not_asked() {
     let signer = SignerId(uuid::Uuid::now_v7());
     let told = unreachable_signers(&institution.house.bus).0.order(signer, &Order::Status, 0).await;
     assert_eq!(told, Err(OrderError::Unknown { signer }));
-}
-
-#[test]
-fn an_error_about_a_certificate_or_key_does_not_contain_it() {
-    let refused = |certificate: &str, key: &str| {
-        ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes()).err()
-    };
-    let (certificate, key) = certificate();
-    assert_eq!(refused("secret", &key), Some(TlsError::Certificate));
-    assert_eq!(refused(&certificate, "secret"), Some(TlsError::Key));
-    assert_eq!(refused(&key, &key), Some(TlsError::Certificate));
 }

@@ -79,6 +79,7 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             now: Timestamp::default(),
             version: String::new(),
             free_bytes: None,
+            report: None,
         },
         Reply::Confirmed { confirmed },
         Reply::Spoke { message: Bytes::default(), private_messages: Vec::new() },

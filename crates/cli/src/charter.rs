@@ -258,7 +258,7 @@ impl FoundInstitution {
         if draft.charter.log_key.to_string() != identity.log_key {
             bail!("the draft has another server's keys: run `strongroom charter draft` here");
         }
-        let server = identity.tls_certificate_sha256.parse();
+        let server = identity.tls_public_key.parse();
         let server = server.map_err(|error| cant_read(&config.data.join("server.json"), error))?;
         let genesis = wait_for(create_log(&config, &draft, &signatures))?;
         // Last, because systemd starts the server when this file appears.

@@ -18,6 +18,7 @@ use strongroom_domain::{
     approval_key::ApprovalKey as EnrolledKey,
     charter::{CharterText, Enrolment, Governance, Link, OutsideWitness, Person, Role, Witnessing},
     policy::{Label, Policy},
+    signer::Running,
 };
 
 use crate::{
@@ -140,8 +141,7 @@ impl From<KeySpec> for EnrolledKey {
     }
 }
 
-/// A signer's public keys, as its card and its `enrolment.json` have them. An offline signer has no certificate and no
-/// witness key.
+/// A signer's public keys, as its card and its `enrolment.json` have them. An offline signer has no witness key.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct EnrolmentFile {
@@ -149,10 +149,7 @@ pub(crate) struct EnrolmentFile {
     name: String,
     identity_key: Bytes,
     sealing_key: Bytes,
-    /// Not used, because the charter has only its hash. Without this field, the file would be refused.
-    #[serde(default, rename = "tls_certificate")]
-    _tls_certificate: Option<String>,
-    tls_certificate_sha256: Option<Digest>,
+    running: Option<Running>,
     witness_key: Option<Bytes>,
 }
 
@@ -248,14 +245,14 @@ fn read_enrolments(
         let refuse = |reason: String| SpecError::Enrolment { path: path.clone(), reason };
         let label = Label::try_from(file.name.clone());
         let label = label.map_err(|error| refuse(error.to_string()))?;
-        let link = Link::new(file.tls_certificate_sha256, file.witness_key);
         ids.insert(file.name, file.signer);
         signers.push(Enrolment {
             id: file.signer,
             identity_key: file.identity_key,
             sealing_key: file.sealing_key,
-            link: link.map_err(|error| refuse(error.to_string()))?,
+            link: Link::new(file.witness_key),
             label: Some(label),
+            running: file.running,
         });
     }
     Ok((signers, ids))

@@ -73,7 +73,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
     list.require("log", first_entry(config).await)?;
     // A gate answers only the running server, which opens an alarm if it can't reach one.
-    for node in config.nodes.iter().filter(|node| node.certificate_file.is_none()) {
+    for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
         check_node(node, list).await?;
     }
     let server = format!("http://{}", config.listen);
@@ -132,7 +132,7 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
 }
 
 async fn node_height(node: &NodeConfig) -> Result<u64> {
-    let no_gate = |_: &Path| Err("only the server can ask a gate".to_owned());
+    let no_gate = |_| Err("only the server can ask a gate".to_owned());
     let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
     let client = clients.get(&node.network).context("it has no client")?;
     let tip = timeout(ANSWER_TIMEOUT, client.tip()).await.context("it doesn't answer")?;

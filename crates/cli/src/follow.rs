@@ -220,7 +220,7 @@ struct AccountingSystem {
 
 impl AccountingSystem {
     fn at(url_text: &str) -> Result<Self> {
-        let url = confidential_url(url_text).context(
+        let url: reqwest::Url = confidential_url(url_text).context(
             "the accounting system: its URL must begin with https://, or with http:// on this \
              machine, and have no user and password",
         )?;

@@ -16,8 +16,8 @@ use crate::config_file::ServerConfigFile;
 
 #[derive(Subcommand)]
 pub(crate) enum IdentityCommand {
-    /// Create new keys for the log, and a new certificate. The server shows the certificate from its next start on,
-    /// so signers must pin it first. It uses the keys once a quorum has approved them.
+    /// Create new keys for the log, and one for TLS. The server uses the key for TLS from its next start on,
+    /// so signers must pin it first. It uses the log's keys once a quorum has approved them.
     Renew(ServerConfigFile),
     /// Ask the quorum for people to put new keys of the log in force. Restart the server before.
     Propose {
@@ -55,7 +55,7 @@ fn renew(config: &Config, say: &mut Say<'_>) -> Result<()> {
     say.json(&json!({
         "log_key": identity.log_key,
         "log_key_ml_dsa_44_sha256": Digest::of(ml_dsa_44.as_slice()),
-        "tls_certificate_sha256": identity.tls_certificate_sha256,
+        "tls_public_key": identity.tls_public_key,
     }))
 }
 

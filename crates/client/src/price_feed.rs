@@ -149,7 +149,7 @@ impl PriceFeed {
 
 impl AssetSource {
     fn open(asset: Asset, config: AssetConfig, folder: &Path) -> Result<Self> {
-        let url = confidential_url(&config.url).context(
+        let url: reqwest::Url = confidential_url(&config.url).context(
             "the url must begin with https://, or with http:// on this machine, and have no user and password",
         )?;
         for pointer in config.time_pointer.iter().chain([&config.pointer]) {

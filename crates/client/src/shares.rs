@@ -138,15 +138,15 @@ impl SignerCommand {
                     let missing = || wrong(format!("`{name}` is missing"));
                     fields.get(name).cloned().ok_or_else(missing)
                 };
-                // An offline signer has no certificate and no witness key.
-                let connected = |name: &str| fields.get(name).cloned();
+                // An offline signer has no witness key.
+                let witness_key = fields.get("witness_key");
                 let enrol = json!({
                     "id": field("signer")?,
                     "identity_key": field("identity_key")?,
                     "sealing_key": field("sealing_key")?,
-                    "tls_certificate_sha256": connected("tls_certificate_sha256"),
-                    "witness_key": connected("witness_key"),
+                    "witness_key": witness_key,
                     "label": field("name")?,
+                    "running": fields.get("running"),
                 });
                 post(config, "/proposals", &json!({"subject": {"signers": {"enrol": enrol}}}), say)
             }

@@ -7,7 +7,7 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_chains::{Family as _, lightning::Lightning};
-use strongroom_domain::{Address, Digest, Network};
+use strongroom_domain::{Address, Network, charter::TlsPublicKey};
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -19,8 +19,8 @@ pub struct Config {
     pub wallet: Address,
     /// The folder with everything that the gate stores.
     pub data: PathBuf,
-    /// The SHA-256 of each certificate with which the server may connect. Other clients are refused.
-    pub server_certificate_sha256: Vec<Digest>,
+    /// The keys with which the server may connect. Other clients are refused.
+    pub server_keys: Vec<TlsPublicKey>,
     pub lnd: LndConfig,
 }
 
@@ -87,7 +87,7 @@ mod tests {
     fn with(url: &str, network: &str) -> Result<Config, String> {
         parse(&format!(
             "listen = '127.0.0.1:8510'\nnetwork = '{network}'\nwallet = '{}'\ndata = 'gate'\n\
-             server_certificate_sha256 = []\n[lnd]\nurl = '{url}'\n\
+             server_keys = []\n[lnd]\nurl = '{url}'\n\
              certificate_file = 'tls.cert'\nmacaroon_file = 'gate.macaroon'\n",
             "0".repeat(64)
         ))

@@ -2,26 +2,26 @@
 //! could see them.
 
 use clap::{Parser, Subcommand};
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _};
+use rand::{RngCore as _, rngs::OsRng};
 use std::{
     error::Error,
     io::{Write as _, stdout},
     path::PathBuf,
     process::ExitCode,
 };
-use strongroom_domain::Digest;
+use strongroom_domain::charter::TlsPublicKey;
 use strongroom_lightning_gate::{Gate, config::Config, meet_lnd, server, settle};
 use strongroom_secrets::{
-    Existing, LogOutput, Memory, Secret, harden, make_private_folder, outlive_terminal,
-    read_secret, write_durably,
+    Existing, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
+    write_durably,
 };
-use strongroom_signer_connection::{accept_if, listening};
+use strongroom_signer_connection::{TlsKey, listening};
 use tokio::{
     net::TcpListener,
     runtime::Runtime,
     signal::unix::{SignalKind, signal},
 };
+use zeroize::Zeroizing;
 
 /// The gate beside a Lightning node: pays only what signers have signed
 #[derive(Parser)]
@@ -56,9 +56,7 @@ enum Command {
 
 type Failure = Box<dyn Error>;
 
-const NAME: &str = "strongroom-lightning-gate";
-/// Files in the gate's folder.
-const CERTIFICATE_FILE: &str = "gate.pem";
+/// The file in the gate's folder with the seed of its Ed25519 key for TLS.
 const KEY_FILE: &str = "gate.key";
 
 fn main() -> ExitCode {
@@ -86,37 +84,31 @@ fn carry_out(command: Command) -> Result<(), Failure> {
 
 async fn init(config: &Config) -> Result<(), Failure> {
     make_private_folder(&config.data)?;
-    let file = config.data.join(CERTIFICATE_FILE);
+    let file = config.data.join(KEY_FILE);
     if !file.exists() {
-        // After a crash between the two files there is only a key, which the next `init` replaces.
-        let (certificate, key) = create_certificate()?;
-        write_durably(&config.data.join(KEY_FILE), key.expose(), Existing::Replace)?;
-        write_durably(&file, certificate.as_bytes(), Existing::Keep)?;
+        let mut seed = Zeroizing::new([0; 32]);
+        OsRng.fill_bytes(seed.as_mut_slice());
+        write_durably(&file, seed.as_slice(), Existing::Keep)?;
     }
+    let gate_key = TlsPublicKey(read_key(config)?.public_key());
     let (node, fills) = meet_lnd(config).await?;
-    writeln!(stdout(), "node: {node}\nfills: {fills}\ncertificate: {}", file.display())?;
+    writeln!(stdout(), "node: {node}\nfills: {fills}\ngate_key: {gate_key}")?;
     Ok(())
 }
 
-/// Creates a self-signed certificate, which the server pins, and its key. Both are PEM.
-fn create_certificate() -> Result<(String, Secret), rcgen::Error> {
-    let key = KeyPair::generate()?;
-    let mut params = CertificateParams::new(vec![NAME.to_owned()])?;
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, NAME);
-    let certificate = params.self_signed(&key)?;
-    Ok((certificate.pem(), Secret::new(key.serialize_pem().into_bytes())))
+fn read_key(config: &Config) -> Result<TlsKey, Failure> {
+    let file = config.data.join(KEY_FILE);
+    let secret = read_binary_secret(&file)?;
+    let Ok(seed) = secret.expose().try_into() else {
+        return Err(format!("{} is damaged: remove it, and run `init`", file.display()).into());
+    };
+    Ok(TlsKey::from_seed(seed))
 }
 
 async fn run(config: &Config) -> Result<(), Failure> {
     outlive_terminal()?;
-    let path = config.data.join(CERTIFICATE_FILE);
-    let certificate = CertificateDer::from_pem_file(&path)
-        .map_err(|error| format!("{}: {error}", path.display()))?;
-    let key = PrivateKeyDer::from_pem_slice(read_secret(&config.data.join(KEY_FILE))?.expose())?;
-    let pinned = config.server_certificate_sha256.clone();
-    let accept = accept_if(move |shown| pinned.contains(&Digest::of(shown)));
-    let tls = listening(certificate, key, accept)?;
+    let pinned = config.server_keys.clone();
+    let tls = listening(&read_key(config)?, move |shown| pinned.contains(&TlsPublicKey(shown)))?;
     let gate = Gate::open(config)?;
     let listener = TcpListener::bind(config.listen).await?;
     tracing::info!(address = %listener.local_addr()?, "listening");

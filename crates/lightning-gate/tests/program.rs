@@ -9,7 +9,7 @@ fn refusal(home: &Path, url: &str, mode: u32) -> String {
     let file = home.join("gate.toml");
     let text = format!(
         "listen = '127.0.0.1:0'\nnetwork = 'lightning-regtest'\nwallet = '{}'\ndata = 'data'\n\
-         server_certificate_sha256 = []\n[lnd]\nurl = '{url}'\n\
+         server_keys = []\n[lnd]\nurl = '{url}'\n\
          certificate_file = 'tls.cert'\nmacaroon_file = 'macaroon'\n",
         "0".repeat(64)
     );

@@ -73,6 +73,8 @@ struct Signer {
     behind: Option<Markup>,
     /// The version and the free disk space. Empty if the signer isn't connected.
     figures: String,
+    /// The program and the HSM that the signer last named.
+    running: String,
 }
 
 /// The newest checkpoint.
@@ -225,6 +227,19 @@ fn describe_figures(figures: &SignerFigures) -> String {
     }
 }
 
+fn describe_running(row: &Row) -> String {
+    let program = match (row.text("program_name"), row.text("program").get(..12)) {
+        ("", None) => "unknown".to_owned(),
+        ("", Some(hash_start)) => format!("{hash_start}…"),
+        (name, _) => name.to_owned(),
+    };
+    let warning = if row.get("admitted") == false { ", not admitted" } else { "" };
+    match row.text("hsm") {
+        "" => format!("Program {program}{warning}"),
+        hsm => format!("Program {program}{warning}. HSM: {hsm}"),
+    }
+}
+
 fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
     let id: Option<SignerId> = row.text("signer").parse().ok();
     let behind = row.get("behind").as_u64();
@@ -233,6 +248,7 @@ fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
         (false, _) => (Tone::Stopped, "Quarantined", row.text("quarantined_reason")),
         (true, _) if row.get("offline") == true => (Tone::Paid, "Visited by custodians", ""),
         (true, None) => (Tone::Held, "Offline", row.text("reason")),
+        (true, Some(_)) if row.get("admitted") == false => (Tone::Held, "Gets no new work", ""),
         (true, Some(_)) if unusable > 0 => (Tone::Held, "Can’t use a key", ""),
         (true, Some(0)) => (Tone::Paid, "Ready", ""),
         (true, Some(_)) => (Tone::Going, "Reading the log", ""),
@@ -242,6 +258,7 @@ fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
         state: state_as(tone, word),
         note: note.to_owned(),
         behind: behind.map(count),
+        running: describe_running(row),
         figures: id.and_then(|id| figures.get(&id)).map(describe_figures).unwrap_or_default(),
     }
 }

@@ -1,11 +1,49 @@
 //! URLs to which a program may send what nobody else must read or change.
 
-use url::Url;
+use std::str::FromStr;
 
 /// Reads a URL with https, or with http on this machine, and without a user and password.
-pub fn confidential_url(text: &str) -> Option<Url> {
+///
+/// `Url` is the type of the caller's HTTP client, because signers link this crate and need no parser of URLs. The
+/// check reads the normal form that this type writes, so it sees the host to which the client will connect.
+pub fn confidential_url<Url: FromStr + AsRef<str>>(text: &str) -> Option<Url> {
     let url: Url = text.parse().ok()?;
-    let here = matches!(url.host_str(), Some("127.0.0.1" | "[::1]" | "localhost"));
-    let is_confidential = url.scheme() == "https" || (url.scheme() == "http" && here);
-    (is_confidential && url.username().is_empty() && url.password().is_none()).then_some(url)
+    let (scheme, rest) = url.as_ref().split_once("://")?;
+    let (authority, _path) = rest.split_once('/')?;
+    let host = match authority.rsplit_once(':') {
+        Some((host, port)) if port.parse::<u16>().is_ok() => host,
+        _ => authority,
+    };
+    let is_local = matches!(host, "127.0.0.1" | "[::1]" | "localhost");
+    let is_confidential = scheme == "https" || (scheme == "http" && is_local);
+    (is_confidential && !authority.contains('@')).then_some(url)
+}
+
+#[cfg(test)]
+mod tests {
+    use url::Url;
+
+    use super::confidential_url;
+
+    #[test]
+    fn only_https_may_leave_this_machine() {
+        for good in
+            ["https://a.example", "https://a.example/@b", "http://[::1]", "HTTP://localhost:81"]
+        {
+            assert!(confidential_url::<Url>(good).is_some(), "{good}");
+        }
+        for bad in [
+            "http://a.example",
+            "http://localhost.a.example",
+            "http://localhost:80@a.example",
+            "http://a.example\\@localhost",
+            "http://a.example#@localhost/",
+            "https://user@a.example",
+            "https://:password@a.example",
+            "ftp://localhost/",
+            "blob:https://a.example/",
+        ] {
+            assert!(confidential_url::<Url>(bad).is_none(), "{bad}");
+        }
+    }
 }

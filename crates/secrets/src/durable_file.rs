@@ -6,9 +6,11 @@ use std::{
     io::{self, Write},
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
+    sync::{Mutex, PoisonError},
 };
 
 use rand::{RngCore, rngs::OsRng};
+use rustix::io::Errno;
 use thiserror::Error;
 
 /// Returns how much a user other than root can still write to the disk that has `path`.
@@ -117,9 +119,23 @@ fn put_in_place(draft: &Path, path: &Path, existing: Existing) -> Result<(), Dur
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
                 Err(DurableFileError::Exists { path: path.to_owned() })
             }
+            Err(error) if Errno::from_io_error(&error) == Some(Errno::NOSYS) => {
+                rename_unless_taken(draft, path)
+            }
             Err(error) => Err(at("put in place", path)(error)),
         },
     }
+}
+
+/// For Gramine, which has no links. The lock closes the gap between check and rename, because only one process
+/// may use an enclave's files at a time (`docs/operate/enclave.md`).
+fn rename_unless_taken(draft: &Path, path: &Path) -> Result<(), DurableFileError> {
+    static ONE_AT_A_TIME: Mutex<()> = Mutex::new(());
+    let _turn = ONE_AT_A_TIME.lock().unwrap_or_else(PoisonError::into_inner);
+    if path.try_exists().map_err(at("put in place", path))? {
+        return Err(DurableFileError::Exists { path: path.to_owned() });
+    }
+    fs::rename(draft, path).map_err(at("put in place", path))
 }
 
 fn at(step: &'static str, path: &Path) -> impl FnOnce(io::Error) -> DurableFileError {
@@ -141,6 +157,19 @@ mod tests {
         remove_drafts(&folder.path().join("state")).unwrap();
         assert!(!own_draft.exists());
         assert!(other_draft.exists());
+    }
+
+    #[test]
+    fn without_links_an_existing_file_is_kept_too() {
+        let folder = tempfile::tempdir().unwrap();
+        let draft = folder.path().join("draft");
+        let share = folder.path().join("share");
+        fs::write(&draft, b"first").unwrap();
+        rename_unless_taken(&draft, &share).unwrap();
+        fs::write(&draft, b"second").unwrap();
+        let second = rename_unless_taken(&draft, &share);
+        assert!(matches!(second, Err(DurableFileError::Exists { .. })));
+        assert_eq!(fs::read(&share).unwrap(), b"first");
     }
 
     #[test]

@@ -3,12 +3,13 @@
 //! both.
 
 use std::{
-    fs::{self, DirBuilder, File, Permissions},
+    fs::{self, DirBuilder, File, Metadata, Permissions},
     io::{self, Read},
     os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 
+use rustix::{fs::fgetxattr, io::Errno, process::geteuid};
 use thiserror::Error;
 use zeroize::Zeroizing;
 
@@ -19,6 +20,10 @@ const MAX_FILE_BYTES: u64 = 64 * 1024;
 
 /// The bits of a file's mode that give access to its group and to everybody.
 const ACCESS_OF_OTHERS: u32 = 0o077;
+
+/// The tags of an access control list's entries that name a user or a group (`linux/posix_acl.h`).
+const ACL_USER: u8 = 0x02;
+const ACL_GROUP: u8 = 0x08;
 
 /// The reason why a secret file was refused. Contains none of the file's bytes.
 #[derive(Debug, Error)]
@@ -123,7 +128,7 @@ fn read_private_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretFileError>
     if !metadata.is_file() {
         return Err(SecretFileError::NotAFile { path: path.to_owned() });
     }
-    if metadata.mode() & ACCESS_OF_OTHERS != 0 {
+    if metadata.mode() & ACCESS_OF_OTHERS != 0 && !is_systemd_credential(&file, &metadata) {
         return Err(SecretFileError::Exposed {
             path: path.to_owned(),
             mode: metadata.mode() & 0o7777,
@@ -141,6 +146,29 @@ fn read_private_file(path: &Path) -> Result<Zeroizing<Vec<u8>>, SecretFileError>
         return Err(SecretFileError::TooLarge { path: path.to_owned() });
     }
     Ok(bytes)
+}
+
+/// From version 254 on, systemd's credentials belong to root and its group, and an access control list
+/// lets the service's user read them. The mode then is 0440 whomever the list names, so this reads the list.
+fn is_systemd_credential(file: &File, metadata: &Metadata) -> bool {
+    if metadata.uid() != 0 || metadata.gid() != 0 || metadata.mode() & 0o7777 != 0o440 {
+        return false;
+    }
+    let mut list = [0_u8; 64];
+    match fgetxattr(file, "system.posix_acl_access", &mut list) {
+        Ok(length) => list.get(..length).is_some_and(names_only_our_user),
+        Err(error) => error == Errno::NODATA || error == Errno::NOTSUP,
+    }
+}
+
+/// After 4 bytes of version, each entry has 2 bytes of tag, 2 of permissions and 4 of id, in little endian.
+fn names_only_our_user(list: &[u8]) -> bool {
+    let our_user = geteuid().as_raw().to_le_bytes();
+    list.get(4..).unwrap_or_default().chunks(8).all(|entry| match entry.first() {
+        Some(&ACL_USER) => entry.ends_with(&our_user),
+        Some(&ACL_GROUP) => false,
+        _ => true,
+    })
 }
 
 pub fn read_secret_text(path: &Path) -> Result<SecretText, SecretFileError> {

@@ -3,8 +3,9 @@
 use std::{
     fs,
     io::{self, Read as _},
-    os::unix::fs::{PermissionsExt, symlink},
+    os::unix::fs::{PermissionsExt, chown, symlink},
     path::Path,
+    process::Command,
     sync::Arc,
 };
 
@@ -78,6 +79,27 @@ fn a_secret_file_with_access_for_others_is_refused() {
         assert!(matches!(refusal, SecretFileError::Exposed { mode: actual, .. } if actual == mode));
         assert!(refusal.to_string().contains("chmod 600"));
         assert!(!refusal.to_string().contains("1234"));
+    }
+}
+
+#[test]
+fn a_group_may_read_only_a_credential_of_systemd() {
+    let home = tempdir().unwrap();
+    let path = home.path().join("passphrase");
+    put(&path, b"1234\n", 0o440);
+    if !rustix::process::geteuid().is_root() {
+        assert!(read_secret(&path).is_err(), "the file isn't root's");
+        return;
+    }
+    for (user, group, is_accepted) in [(1, 0, false), (0, 1, false), (0, 0, true)] {
+        chown(&path, Some(user), Some(group)).unwrap();
+        assert_eq!(read_secret(&path).is_ok(), is_accepted, "{user}:{group}");
+    }
+    for (reader, is_accepted) in [("u:0:r", true), ("u:1:r", false), ("g:1:r", false)] {
+        let list = format!("u::r,g::-,o::-,{reader}");
+        let status = Command::new("setfacl").args(["--set", &list]).arg(&path).status();
+        assert!(status.expect("setfacl is missing: run `scripts/install acl`").success());
+        assert_eq!(read_secret(&path).is_ok(), is_accepted, "{reader}");
     }
 }
 

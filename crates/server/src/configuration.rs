@@ -11,13 +11,10 @@ use strongroom_api::{
 };
 use strongroom_projections::evidence::read_controls;
 use strongroom_secrets::read_secret;
+use strongroom_signer_connection::TlsKey;
 use strongroom_store::{LogLocation, PostgresLog};
 
-use crate::{
-    ServeError, checkpoints,
-    data_directory::{DataDirectory, TlsIdentity},
-    jobs, prices,
-};
+use crate::{ServeError, checkpoints, data_directory::DataDirectory, jobs, prices};
 
 /// Checks everything that a server checks before it waits for the log. It neither listens nor connects, so a server can
 /// run meanwhile.
@@ -31,7 +28,7 @@ pub fn check_configuration(config: &Config) -> Result<(), ServeError> {
 }
 
 /// Checks the settings of the parts that start only once the server has the log.
-pub(super) fn check_parts(config: &Config, tls: &TlsIdentity) -> Result<(), ServeError> {
+pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeError> {
     if let Some(LogLocation::Postgres(url)) = &config.log_store.location {
         PostgresLog::check_location(url, &config.log_options())?;
     }

@@ -11,26 +11,23 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use hmac::{Hmac, Mac as _};
 use ml_dsa::Keypair as _;
 use rand::{RngCore as _, rngs::OsRng};
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde::{Deserialize, Serialize};
-use sha2::{Digest as _, Sha256};
+use sha2::Sha256;
 use strongroom_api::clock;
 use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
 use strongroom_domain::{Bytes, LogId, State, charter::CharterInForce};
 use strongroom_ledger::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
+use strongroom_signer_connection::TlsKey;
 
 const LOG_KEY: &str = "log-key.sealed";
 const LOG_KEY_CONTEXT: &str = "strongroom/log-key/v1";
 const ML_DSA_KEY: &str = "log-key-ml-dsa-44.sealed";
 const ML_DSA_KEY_CONTEXT: &str = "strongroom/log-key-ml-dsa-44/v1";
-/// The certificate (PEM), a zero byte, and its key (DER). They share a file, so that no crash can separate them.
+/// The seed of the Ed25519 key with which the server connects to signers and to the Lightning gate.
 const TLS_KEY: &str = "server-key.sealed";
 const TLS_KEY_CONTEXT: &str = "strongroom/server-tls-key/v1";
 const IDENTITY: &str = "server.json";
-/// The name in the server's certificate. Signers compare the whole certificate, not the name.
-const TLS_NAME: &str = "strongroom-server";
 const KEYS_MISSING: &str = "this server lacks the log's keys that the charter names: copy them from the \
     data directory in which they were created, and start it again (docs/operate/new-keys.md)";
 /// A backup has the files with these extensions or names. So it has no cache, and no passphrase that somebody put here.
@@ -49,8 +46,8 @@ pub struct Identity {
     pub log_key: String,
     /// The log's second public key (ML-DSA-44), in hex. The charter contains it.
     pub log_key_ml_dsa_44: String,
-    /// SHA-256 of the server's TLS certificate (DER), in hex. Signers pin it.
-    pub tls_certificate_sha256: String,
+    /// The server's key for TLS (Ed25519), in hex. Signers and the Lightning gate pin it.
+    pub tls_public_key: String,
 }
 
 /// Why a data directory can't be made or used.
@@ -62,22 +59,12 @@ pub enum DataError {
     Seal(#[from] SealError),
     #[error(transparent)]
     Write(#[from] DurableFileError),
-    #[error("can't create the TLS certificate: {0}")]
-    Certificate(#[from] rcgen::Error),
     #[error("{} is damaged: {reason}. Restore the directory from its backup", path.display())]
     Damaged { path: PathBuf, reason: String },
 }
 
-/// The server's certificate and key for connections to signers.
-pub struct TlsIdentity {
-    /// DER.
-    pub certificate: Vec<u8>,
-    /// PKCS #8, DER.
-    pub key: Secret,
-}
-
 impl DataDirectory {
-    /// Creates the directory (mode 0700) with the log's keys and the server's certificate, encrypted with
+    /// Creates the directory (mode 0700) with the log's keys and the key for TLS, encrypted with
     /// `passphrase`.
     ///
     /// After a crash here the directory can't be opened. Delete it and start again: nobody uses its keys
@@ -88,11 +75,11 @@ impl DataDirectory {
         Self(path.to_owned()).add_keys(&sealer, &no_keys, Existing::Keep)
     }
 
-    /// Creates new keys for the log beside the old ones, and replaces the certificate. A running server
+    /// Creates new keys for the log beside the old ones, and replaces the key for TLS. A running server
     /// gets them at its next start.
     ///
-    /// After a crash here the directory still has all old keys of the log, and the old certificate or the new
-    /// one. Renew again: nobody knows the new keys yet.
+    /// After a crash here the directory still has all old keys of the log, and the old or the new key for
+    /// TLS. Renew again: nobody knows the new keys yet.
     pub fn renew(&self, passphrase: &Secret) -> Result<Identity, DataError> {
         // Of two renewals at the same time, one would overwrite the other's keys.
         let unlocked = |source| DataError::Io { step: "lock", path: self.0.clone(), source };
@@ -118,12 +105,12 @@ impl DataDirectory {
         seal(LOG_KEY, LOG_KEY_CONTEXT, &[old_keys.ed25519.expose(), log_key.as_bytes()])?;
         let (seed, log_key_ml_dsa_44) = create_ml_dsa_44_key();
         seal(ML_DSA_KEY, ML_DSA_KEY_CONTEXT, &[old_keys.ml_dsa_44.expose(), seed.expose()])?;
-        let (key, certificate) = create_certificate()?;
-        seal(TLS_KEY, TLS_KEY_CONTEXT, &[certificate.pem().as_bytes(), b"\0", key.expose()])?;
+        let tls_key = SigningKey::generate(&mut OsRng);
+        seal(TLS_KEY, TLS_KEY_CONTEXT, &[tls_key.as_bytes()])?;
         let identity = Identity {
             log_key: hex::encode(log_key.verifying_key().to_bytes()),
             log_key_ml_dsa_44,
-            tls_certificate_sha256: hex::encode(Sha256::digest(certificate.der())),
+            tls_public_key: hex::encode(tls_key.verifying_key().to_bytes()),
         };
         let file = self.0.join(IDENTITY);
         let json = serde_json::to_vec_pretty(&identity).map_err(|error| DataError::Damaged {
@@ -219,25 +206,20 @@ impl DataDirectory {
     }
 
     /// As slow as [`Self::sealer`].
-    pub fn keys(&self, passphrase: &Secret) -> Result<(TlsIdentity, OpenLogKeys), DataError> {
+    pub fn keys(&self, passphrase: &Secret) -> Result<(TlsKey, OpenLogKeys), DataError> {
         self.keys_with_sealer(&self.sealer(passphrase)?)
     }
 
     /// Like [`Self::keys`], and fast, because the sealer is open already.
-    pub fn keys_with_sealer(
-        &self,
-        sealer: &Sealer,
-    ) -> Result<(TlsIdentity, OpenLogKeys), DataError> {
+    pub fn keys_with_sealer(&self, sealer: &Sealer) -> Result<(TlsKey, OpenLogKeys), DataError> {
         let path = self.0.join(TLS_KEY);
         let content = sealer.open_file(&path, TLS_KEY_CONTEXT)?;
-        let mut parts = content.expose().splitn(2, |byte| *byte == 0);
-        let certificate = CertificateDer::from_pem_slice(parts.next().unwrap_or_default())
-            .map_err(|error| DataError::Damaged { path, reason: error.to_string() })?;
-        let key = Secret::new(parts.next().unwrap_or_default().to_vec());
+        let Ok(seed) = content.expose().try_into() else {
+            return Err(DataError::Damaged { path, reason: "it has no Ed25519 key".to_owned() });
+        };
         let ed25519 = sealer.open_file(&self.0.join(LOG_KEY), LOG_KEY_CONTEXT)?;
         let ml_dsa_44 = sealer.open_file(&self.0.join(ML_DSA_KEY), ML_DSA_KEY_CONTEXT)?;
-        let tls = TlsIdentity { certificate: certificate.to_vec(), key };
-        Ok((tls, OpenLogKeys::new(ed25519, ml_dsa_44)))
+        Ok((TlsKey::from_seed(seed), OpenLogKeys::new(ed25519, ml_dsa_44)))
     }
 }
 
@@ -251,16 +233,6 @@ fn create_ml_dsa_44_key() -> (Secret, String) {
     OsRng.fill_bytes(seed.as_mut_slice());
     let key = ml_dsa::SigningKey::<ml_dsa::MlDsa44>::from_seed(&(*seed).into());
     (Secret::new(seed.to_vec()), hex::encode(key.verifying_key().encode()))
-}
-
-/// Self-signed (ECDSA P-256), because both sides compare the whole certificate.
-fn create_certificate() -> Result<(Secret, rcgen::Certificate), rcgen::Error> {
-    let key = KeyPair::generate()?;
-    let mut params = CertificateParams::new(vec![TLS_NAME.to_owned()])?;
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, TLS_NAME);
-    let certificate = params.self_signed(&key)?;
-    Ok((Secret::new(key.serialize_der()), certificate))
 }
 
 /// The log's private keys. They sign its checkpoints, and the secrets of proofs of reserves follow from them.

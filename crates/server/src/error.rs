@@ -9,7 +9,7 @@ use strongroom_api::{
     state::StateError,
     webhooks::{EndpointError, OutboxError},
 };
-use strongroom_commands::{bus::LoadError, checkpoints::KeptError, signers::TlsError};
+use strongroom_commands::{bus::LoadError, checkpoints::KeptError};
 use strongroom_projections::RunError;
 use strongroom_secrets::SecretFileError;
 
@@ -60,8 +60,6 @@ pub enum ServeError {
     GraphQl(#[from] async_graphql::dynamic::SchemaError),
     #[error(transparent)]
     SignIn(#[from] SignInError),
-    #[error(transparent)]
-    Tls(#[from] TlsError),
     #[error(transparent)]
     Node(#[from] NodeConfigError),
     #[error("can't listen on {address}: {source}")]

@@ -1,11 +1,7 @@
 //! Starts the background jobs. To add one, start it here.
 
-use std::{fs, path::Path, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
-use rustls::{
-    ClientConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
-};
 use strongroom_api::{
     alarms::AlarmBoard,
     config::{Config, NodeConfig, Pace, SectionConfig},
@@ -27,17 +23,18 @@ use strongroom_commands::{
     reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
     reserves::{Comparisons, Epochs},
     shortfalls::Shortfalls,
-    signers::{ClientIdentity, HeadSigner, SignerEndpoint, SignerHealth, Signers},
+    signers::{HeadSigner, SignerEndpoint, SignerHealth, Signers},
     transfer::{self, Transfers},
     worker::{StepError, Worker},
 };
 use strongroom_projections::Projections;
+use strongroom_signer_connection::{TlsKey, connecting};
 use strongroom_store::BoxFuture;
 
 use crate::{
     ServeError,
     checkpoints::{self, Publishing},
-    data_directory::{OpenLogKeys, TlsIdentity},
+    data_directory::OpenLogKeys,
     prices,
     replicas::Replicas,
     traces::Traces,
@@ -58,7 +55,7 @@ pub(super) fn start(
     config: &Config,
     bus: &Bus,
     projections: &Projections,
-    tls: &TlsIdentity,
+    tls: &TlsKey,
     publishing: Publishing,
     worker: &mut Worker,
 ) -> Result<Running, ServeError> {
@@ -66,7 +63,7 @@ pub(super) fn start(
     nodes.fees_for = Duration::from_millis(config.pace.fees_for_ms);
     let nodes = Arc::new(nodes);
     // Signers are witnesses, so the checkpoints need them.
-    let signers = signers(config, bus, tls, &publishing)?;
+    let signers = signers(config, bus, tls, &publishing);
     let keys = Arc::clone(&publishing.keys);
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
@@ -225,48 +222,26 @@ fn transfer_settings(pace: &Pace) -> transfer::Settings {
     }
 }
 
-fn signers(
-    config: &Config,
-    bus: &Bus,
-    tls: &TlsIdentity,
-    publishing: &Publishing,
-) -> Result<Signers, ServeError> {
-    let (identity, endpoints) = signer_endpoints(config, tls)?;
+fn signers(config: &Config, bus: &Bus, tls: &TlsKey, publishing: &Publishing) -> Signers {
     let head_signer: Arc<dyn HeadSigner> = Arc::<OpenLogKeys>::clone(&publishing.keys);
-    Ok(Signers::start(bus, &identity, endpoints, &publishing.board, &head_signer)?)
+    Signers::start(bus, tls, signer_endpoints(config), &publishing.board, &head_signer)
 }
 
-/// The certificate that the server shows to signers, and where they listen.
-pub(super) fn signer_endpoints(
-    config: &Config,
-    tls: &TlsIdentity,
-) -> Result<(ClientIdentity, Vec<SignerEndpoint>), ServeError> {
-    let identity = ClientIdentity::from_der(&tls.certificate, tls.key.expose())?;
+pub(super) fn signer_endpoints(config: &Config) -> Vec<SignerEndpoint> {
     let mut endpoints = Vec::new();
     for signer in &config.signers {
         endpoints.push(SignerEndpoint { signer: signer.id, address: signer.address.clone() });
     }
-    Ok((identity, endpoints))
+    endpoints
 }
 
-pub(super) fn nodes(
-    configured: &[NodeConfig],
-    tls: &TlsIdentity,
-) -> Result<ChainNodes, ServeError> {
+pub(super) fn nodes(configured: &[NodeConfig], tls: &TlsKey) -> Result<ChainNodes, ServeError> {
     let mut nodes = ChainNodes::new();
-    for (network, client) in NodeConfig::clients(configured, |path| pinned_tls(tls, path))? {
+    let clients = NodeConfig::clients(configured, |gate_key| {
+        connecting(tls, gate_key.0).map(Arc::new).map_err(|error| error.to_string())
+    })?;
+    for (network, client) in clients {
         nodes.add(network, client);
     }
     Ok(nodes)
-}
-
-/// Connects only to the holder of the certificate in this file, and shows the server's own.
-fn pinned_tls(tls: &TlsIdentity, path: &Path) -> Result<Arc<ClientConfig>, String> {
-    let pem = fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
-    let pinned = CertificateDer::from_pem_slice(&pem);
-    let pinned = pinned.map_err(|error| format!("{}: {error}", path.display()))?;
-    let key = PrivateKeyDer::try_from(tls.key.expose()).map_err(str::to_owned)?.clone_key();
-    let certificate = CertificateDer::from(tls.certificate.clone());
-    strongroom_signer_connection::client_config(certificate, key, pinned)
-        .map_err(|error| error.to_string())
 }

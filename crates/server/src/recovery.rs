@@ -20,16 +20,13 @@ use strongroom_ledger::{
     Chain,
     export::{Reader, Writer},
 };
+use strongroom_signer_connection::TlsKey;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
     copy::{CopyError, append_export},
 };
 
-use crate::{
-    ServeError,
-    data_directory::{DataDirectory, TlsIdentity},
-    jobs,
-};
+use crate::{ServeError, data_directory::DataDirectory, jobs};
 
 /// A command gives up after this time if no signer answers. A server goes on waiting.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -68,13 +65,8 @@ pub enum LostEntriesError {
     Copy(#[from] CopyError),
 }
 
-fn signer_copies(
-    config: &Config,
-    bus: &Bus,
-    tls: &TlsIdentity,
-) -> Result<SignerCopies, ServeError> {
-    let (identity, endpoints) = jobs::signer_endpoints(config, tls)?;
-    Ok(SignerCopies::new(bus, &identity, endpoints)?)
+fn signer_copies(config: &Config, bus: &Bus, tls: &TlsKey) -> SignerCopies {
+    SignerCopies::new(bus, tls, jobs::signer_endpoints(config))
 }
 
 /// Whether the log key that the charter names has signed the claim.
@@ -87,14 +79,14 @@ fn is_proven(bus: &Bus, claim: &SignerClaim) -> bool {
 pub(super) async fn require_complete_log(
     config: &Config,
     bus: &Bus,
-    tls: &TlsIdentity,
+    tls: &TlsKey,
     board: &Board,
 ) -> Result<(), ServeError> {
     let charter = bus.read(|state| state.charter.in_force().ok().cloned());
     let charter = charter.ok_or(ServeError::NoCharter)?;
     let newest_key = DataDirectory::open(&config.data)?.identity()?.log_key;
     let newest_key = Bytes(hex::decode(newest_key).unwrap_or_default());
-    for claim in signer_copies(config, bus, tls)?.claims().await {
+    for claim in signer_copies(config, bus, tls).claims().await {
         // The missing entries may have put the server's newest key in force, which gave the log a later name.
         let is_later = claim.signed.name_number > charter.resumptions;
         let is_ours = claim.signed.counts_for(&charter)
@@ -137,12 +129,12 @@ async fn compare(
 pub async fn recover(
     config: &Config,
     log: Arc<dyn AppendLog>,
-    tls: &TlsIdentity,
+    tls: &TlsKey,
     progress: impl FnMut(Position),
 ) -> Result<(), ServeError> {
     let path = DataDirectory::open(&config.data)?.download();
     let bus = Bus::open(log, clock::now).await?;
-    let copies = signer_copies(config, &bus, tls)?;
+    let copies = signer_copies(config, &bus, tls);
     let recovered = recover_through(&path, &bus, &copies, progress).await;
     // A file that stays is harmless, because it is emptied before each use.
     let _ = fs::remove_file(&path);

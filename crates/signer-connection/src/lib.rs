@@ -1,5 +1,6 @@
 //! Frames and TLS for the connection between the server and its signers, and QR codes for signers
-//! without a connection. Compliance servers use the TLS, too. Opens no connection.
+//! without a connection. The Lightning gate and compliance servers use the TLS, too.
+//! Opens no connection.
 //!
 //! # Example
 //!
@@ -26,8 +27,8 @@
 //! # Where to start
 //!
 //! - [`encode`] and [`Inbox`]: write and read [frames](Frame).
-//! - [`connecting`] and [`listening`]: mutual TLS. With [`accept_if`], each side accepts only pinned certificates.
-//! - [`client_config`] and [`anonymous`]: TLS for clients that have a copy of the other side's certificate.
+//! - [`connecting`] and [`listening`]: mutual TLS between our own programs, each with a [`TlsKey`].
+//! - [`connecting_with_certificate`], [`listening_with_certificate`] and [`anonymous`]: TLS with others' programs.
 //! - [`codes`]: QR codes.
 
 pub mod codes;
@@ -39,4 +40,7 @@ mod tls;
 pub const MEDIUM_FILE: &str = "log-for-signer.jsonl";
 
 pub use frame::{Frame, HEADER, Inbox, MAX_BODY, TooLong, encode};
-pub use tls::{Accept, TLS_NAME, accept_if, anonymous, client_config, connecting, listening};
+pub use tls::{
+    Accept, TLS_NAME, TlsKey, anonymous, connecting, connecting_with_certificate,
+    explain_handshake, listening, listening_with_certificate, read_public_key,
+};

@@ -1,110 +1,173 @@
-//! Mutual TLS 1.3 without certificate authorities. Between server and signer, each side knows
-//! the hash of the other's certificate. Other callers decide themselves which certificate
-//! they accept. Names and dates play no role.
+//! Mutual TLS 1.3 without certificate authorities. Server, signers and gate know each other's public keys, and
+//! exchange keys only by X25519MLKEM768. Others' programs need certificates, and may lack that key exchange. Names and
+//! dates play no role.
 
-use std::{fmt, sync::Arc};
+mod hybrid;
+mod key;
+
+use std::{fmt, io, sync::Arc};
 
 use rustls::{
-    CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct, DistinguishedName, Error,
-    ServerConfig, SignatureScheme,
+    AlertDescription, CertificateError, ClientConfig, ConfigBuilder, DigitallySignedStruct,
+    DistinguishedName, Error, ServerConfig, SignatureScheme,
     client::{
-        Resumption, WantsClientCert,
+        AlwaysResolvesClientRawPublicKeys, Resumption, WantsClientCert,
         danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
     },
-    crypto::{CryptoProvider, ring, verify_tls13_signature},
+    crypto::{CryptoProvider, ring, verify_tls13_signature, verify_tls13_signature_with_raw_key},
     pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime},
-    server::danger::{ClientCertVerified, ClientCertVerifier},
+    server::{
+        AlwaysResolvesServerRawPublicKeys, WantsServerCert,
+        danger::{ClientCertVerified, ClientCertVerifier},
+    },
     version::TLS13,
 };
 
-/// The name in signers' certificates, which is sent as SNI. It has no effect.
+use hybrid::X25519MlKem768;
+pub use key::{TlsKey, read_public_key};
+
+/// The name that the server sends to signers as SNI. It has no effect.
 pub const TLS_NAME: &str = "strongroom-signer";
 
 /// Decides whether the other side has the right certificate. There is a connection only if it then also proves that it
 /// has the private key. The second argument contains the other certificates that it sent.
 pub type Accept = Arc<dyn Fn(&CertificateDer<'_>, &[CertificateDer<'_>]) -> bool + Send + Sync>;
 
-/// Accepts a certificate that comes alone, if `is_pinned` holds for its bytes (DER).
-pub fn accept_if(is_pinned: impl Fn(&[u8]) -> bool + Send + Sync + 'static) -> Accept {
-    Arc::new(move |certificate: &CertificateDer<'_>, others: &[CertificateDer<'_>]| {
-        others.is_empty() && is_pinned(certificate)
-    })
+/// The configuration of the server, which connects only to the holder of the Ed25519 key `pinned`.
+pub fn connecting(key: &TlsKey, pinned: [u8; 32]) -> Result<ClientConfig, Error> {
+    let verifier = PeerVerifier::of_keys(hybrid_only(), move |shown| shown == pinned);
+    let resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(key.for_rustls()));
+    Ok(without_resumption(client_builder(verifier)?.with_client_cert_resolver(resolver)))
 }
 
-/// Accepts only this certificate.
-fn only(pinned: CertificateDer<'static>) -> Accept {
-    accept_if(move |certificate| *certificate == *pinned)
+/// The configuration of a signer or a gate. A client can connect only if `is_pinned` holds for its Ed25519 key.
+pub fn listening(
+    key: &TlsKey,
+    is_pinned: impl Fn([u8; 32]) -> bool + Send + Sync + 'static,
+) -> Result<Arc<ServerConfig>, Error> {
+    let verifier = PeerVerifier::of_keys(hybrid_only(), is_pinned);
+    let resolver = Arc::new(AlwaysResolvesServerRawPublicKeys::new(key.for_rustls()));
+    Ok(without_tickets(server_builder(verifier)?.with_cert_resolver(resolver)))
 }
 
-/// The configuration of a client that connects only to the holder of the private key of `pinned`.
-pub fn client_config(
-    certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
-    pinned: CertificateDer<'static>,
-) -> Result<Arc<ClientConfig>, Error> {
-    connecting(certificate, key, only(pinned)).map(Arc::new)
-}
-
-/// The configuration of the side that connects.
-pub fn connecting(
+/// The configuration for connecting to another institution.
+pub fn connecting_with_certificate(
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
     accept: Accept,
 ) -> Result<ClientConfig, Error> {
-    let mut config = accepting(accept)?.with_client_auth_cert(vec![certificate], key)?;
-    // Without resumption, each connection proves that the peer has its key.
-    config.resumption = Resumption::disabled();
-    Ok(config)
+    let builder = client_builder(PeerVerifier::of_certificates(accept))?;
+    Ok(without_resumption(builder.with_client_auth_cert(vec![certificate], key)?))
+}
+
+/// The configuration for connections from other institutions.
+pub fn listening_with_certificate(
+    certificate: CertificateDer<'static>,
+    key: PrivateKeyDer<'static>,
+    accept: Accept,
+) -> Result<Arc<ServerConfig>, Error> {
+    let builder = server_builder(PeerVerifier::of_certificates(accept))?;
+    Ok(without_tickets(builder.with_single_cert(vec![certificate], key)?))
 }
 
 /// The configuration of a client without a certificate. It accepts only the server that holds the private key of
 /// `pinned`.
 pub fn anonymous(pinned: CertificateDer<'static>) -> Result<ClientConfig, Error> {
-    let mut config = accepting(only(pinned))?.with_no_client_auth();
-    config.resumption = Resumption::disabled();
-    Ok(config)
+    let accept: Accept = Arc::new(move |shown, others| others.is_empty() && **shown == *pinned);
+    let builder = client_builder(PeerVerifier::of_certificates(accept))?;
+    Ok(without_resumption(builder.with_no_client_auth()))
 }
 
-fn accepting(accept: Accept) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let verifier = Arc::new(CertificateVerifier { accept, provider: Arc::clone(&provider) });
-    let builder =
-        ClientConfig::builder_with_provider(provider).with_protocol_versions(&[&TLS13])?;
-    Ok(builder.dangerous().with_custom_certificate_verifier(verifier))
-}
-
-/// The configuration of the side that listens.
-pub fn listening(
-    certificate: CertificateDer<'static>,
-    key: PrivateKeyDer<'static>,
-    accept: Accept,
-) -> Result<Arc<ServerConfig>, Error> {
-    let provider = Arc::new(ring::default_provider());
-    let verifier = Arc::new(CertificateVerifier { accept, provider: Arc::clone(&provider) });
-    let mut config = ServerConfig::builder_with_provider(provider)
-        .with_protocol_versions(&[&TLS13])?
-        .with_client_cert_verifier(verifier)
-        .with_single_cert(vec![certificate], key)?;
-    // Without resumption, each connection proves that the peer has its key. Early data could be
-    // replayed.
-    config.send_tls13_tickets = 0;
-    config.max_early_data_size = 0;
-    Ok(Arc::new(config))
-}
-
-/// Compares certificates, and verifies that the other side has the private key.
-struct CertificateVerifier {
-    accept: Accept,
-    provider: Arc<CryptoProvider>,
-}
-
-impl fmt::Debug for CertificateVerifier {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("CertificateVerifier")
+/// Says in an operator's words why a handshake between server and signer failed. Whoever is on the network between
+/// them can cause these errors, too.
+pub fn explain_handshake(error: io::Error) -> io::Error {
+    match error.get_ref().and_then(|cause| cause.downcast_ref()) {
+        Some(
+            Error::PeerIncompatible(_) | Error::AlertReceived(AlertDescription::HandshakeFailure),
+        ) => io::Error::other(format!(
+            "the programs' versions differ, or another program has this address: install the \
+             same release on both sides ({error})"
+        )),
+        Some(Error::InvalidCertificate(_)) => io::Error::other(format!(
+            "the other side doesn't have the key that the charter or the pin names ({error})"
+        )),
+        _ => error,
     }
 }
 
-impl CertificateVerifier {
+#[expect(deprecated, reason = "it lacks a post-quantum key exchange, which its callers add")]
+fn classical() -> CryptoProvider {
+    ring::default_provider()
+}
+
+/// Offers nothing else, so that nobody can negotiate the hybrid away.
+fn hybrid_only() -> CryptoProvider {
+    CryptoProvider { kx_groups: vec![&X25519MlKem768], ..classical() }
+}
+
+fn hybrid_first() -> CryptoProvider {
+    let mut provider = classical();
+    provider.kx_groups.insert(0, &X25519MlKem768);
+    provider
+}
+
+fn client_builder(
+    verifier: PeerVerifier,
+) -> Result<ConfigBuilder<ClientConfig, WantsClientCert>, Error> {
+    let builder = ClientConfig::builder_with_provider(Arc::clone(&verifier.provider));
+    let builder = builder.with_protocol_versions(&[&TLS13])?;
+    Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)))
+}
+
+fn server_builder(
+    verifier: PeerVerifier,
+) -> Result<ConfigBuilder<ServerConfig, WantsServerCert>, Error> {
+    let builder = ServerConfig::builder_with_provider(Arc::clone(&verifier.provider));
+    Ok(builder.with_protocol_versions(&[&TLS13])?.with_client_cert_verifier(Arc::new(verifier)))
+}
+
+/// Without resumption, each connection proves that the peer has its key.
+fn without_resumption(mut config: ClientConfig) -> ClientConfig {
+    config.resumption = Resumption::disabled();
+    config
+}
+
+/// Without tickets, no client can resume a session. Early data could be replayed.
+fn without_tickets(mut config: ServerConfig) -> Arc<ServerConfig> {
+    config.send_tls13_tickets = 0;
+    config.max_early_data_size = 0;
+    Arc::new(config)
+}
+
+/// Compares the other side's key or certificate, and verifies that it has the private key.
+struct PeerVerifier {
+    accept: Accept,
+    provider: Arc<CryptoProvider>,
+    /// With raw keys, rustls passes a public key wherever its types say certificate.
+    has_raw_keys: bool,
+}
+
+impl fmt::Debug for PeerVerifier {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PeerVerifier")
+    }
+}
+
+impl PeerVerifier {
+    fn of_keys(
+        provider: CryptoProvider,
+        is_pinned: impl Fn([u8; 32]) -> bool + Send + Sync + 'static,
+    ) -> Self {
+        let accept: Accept = Arc::new(move |shown, others| {
+            others.is_empty() && read_public_key(shown).is_some_and(&is_pinned)
+        });
+        Self { accept, provider: Arc::new(provider), has_raw_keys: true }
+    }
+
+    fn of_certificates(accept: Accept) -> Self {
+        Self { accept, provider: Arc::new(hybrid_first()), has_raw_keys: false }
+    }
+
     fn check(
         &self,
         certificate: &CertificateDer<'_>,
@@ -124,7 +187,12 @@ impl CertificateVerifier {
         signature: &DigitallySignedStruct,
     ) -> Result<HandshakeSignatureValid, Error> {
         let algorithms = &self.provider.signature_verification_algorithms;
-        verify_tls13_signature(message, certificate, signature, algorithms)
+        if self.has_raw_keys {
+            let key = certificate.as_ref().into();
+            verify_tls13_signature_with_raw_key(message, &key, signature, algorithms)
+        } else {
+            verify_tls13_signature(message, certificate, signature, algorithms)
+        }
     }
 
     fn schemes(&self) -> Vec<SignatureScheme> {
@@ -136,7 +204,7 @@ fn refuse_tls12() -> Result<HandshakeSignatureValid, Error> {
     Err(Error::General("TLS 1.2 is not offered".into()))
 }
 
-impl ServerCertVerifier for CertificateVerifier {
+impl ServerCertVerifier for PeerVerifier {
     fn verify_server_cert(
         &self,
         certificate: &CertificateDer<'_>,
@@ -169,9 +237,13 @@ impl ServerCertVerifier for CertificateVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.schemes()
     }
+
+    fn requires_raw_public_keys(&self) -> bool {
+        self.has_raw_keys
+    }
 }
 
-impl ClientCertVerifier for CertificateVerifier {
+impl ClientCertVerifier for PeerVerifier {
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
         &[]
     }
@@ -206,4 +278,11 @@ impl ClientCertVerifier for CertificateVerifier {
     fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
         self.schemes()
     }
+
+    fn requires_raw_public_keys(&self) -> bool {
+        self.has_raw_keys
+    }
 }
+
+#[cfg(test)]
+mod tests;

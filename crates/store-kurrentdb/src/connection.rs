@@ -309,6 +309,7 @@ fn no_answer(deadline: Duration) -> String {
 fn use_ring() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
+        #[expect(deprecated, reason = "`ring` has no post-quantum key exchange")]
         let ring = Arc::new(rustls::crypto::ring::default_provider());
         // Fails if the process already has a default, which then stays.
         let _ = rustls::crypto::CryptoProvider::install_default((*ring).clone());

@@ -8,14 +8,14 @@ use std::{
 };
 
 use thiserror::Error;
-use url::{Host, Url};
+use ureq::http::Uri;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Address {
     /// Its certificate is checked against the configured authorities.
-    Tls(Url),
+    Tls(Uri),
     /// `http://127.0.0.1:port` or `http://[::1]:port`: a Vault Agent or Proxy on this machine.
-    Loopback(Url),
+    Loopback(Uri),
     Socket(PathBuf),
 }
 
@@ -50,23 +50,23 @@ impl FromStr for Address {
                 Err(malformed())
             };
         }
-        let url = Url::parse(text).map_err(|_any| malformed())?;
-        let is_only_host = url.path() == "/"
-            && url.query().is_none()
-            && url.fragment().is_none()
-            && url.username().is_empty()
-            && url.password().is_none();
-        let is_loopback = match url.host().ok_or_else(malformed)? {
-            // A name can lead to another machine, even `localhost`.
-            Host::Domain(_) => false,
-            Host::Ipv4(address) => IpAddr::V4(address).is_loopback(),
-            Host::Ipv6(address) => IpAddr::V6(address).is_loopback(),
-        };
-        match (url.scheme(), is_loopback, is_only_host) {
-            ("https" | "http", _, false) => Err(AddressError::NotOnlyHost(text.to_owned())),
-            ("https", _, true) => Ok(Self::Tls(url)),
-            ("http", true, true) => Ok(Self::Loopback(url)),
-            ("http", false, true) => Err(AddressError::Unencrypted(text.to_owned())),
+        let url: Uri = text.parse().map_err(|_any| malformed())?;
+        let scheme = url.scheme_str().ok_or_else(malformed)?;
+        let authority = url.authority().ok_or_else(malformed)?;
+        if url.path() != "/" || text.contains(['?', '#', '@']) {
+            return Err(AddressError::NotOnlyHost(text.to_owned()));
+        }
+        // The library would connect to the default port in place of one that it can't read.
+        let has_bad_port = authority.port().is_none() && authority.as_str() != authority.host();
+        if has_bad_port || authority.host().is_empty() {
+            return Err(malformed());
+        }
+        // A name can lead to another machine, even `localhost`.
+        let ip_address = authority.host().trim_matches(['[', ']']).parse::<IpAddr>();
+        match scheme {
+            "https" => Ok(Self::Tls(url)),
+            "http" if ip_address.is_ok_and(|ip| ip.is_loopback()) => Ok(Self::Loopback(url)),
+            "http" => Err(AddressError::Unencrypted(text.to_owned())),
             _ => Err(malformed()),
         }
     }
@@ -76,7 +76,9 @@ impl Address {
     /// The base URL of requests. Over a socket, the host's name has no meaning.
     pub(crate) fn base(&self) -> String {
         match self {
-            Self::Tls(url) | Self::Loopback(url) => url.as_str().trim_end_matches('/').to_owned(),
+            Self::Tls(url) | Self::Loopback(url) => {
+                url.to_string().trim_end_matches('/').to_owned()
+            }
             Self::Socket(_) => "http://vault".to_owned(),
         }
     }

@@ -1,16 +1,43 @@
 //! Sends requests to one Vault server.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
-use reqwest::{Client, ClientBuilder, Method, redirect};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::Value;
-use strongroom_secrets::read_secret_text;
-use tokio::runtime::{Builder, Runtime};
-use url::Url;
+use strongroom_secrets::{SecretText, read_secret_text};
+use ureq::{
+    Agent,
+    http::{Method, Request, request},
+    tls::{Certificate, TlsConfig},
+    unversioned::{
+        resolver::DefaultResolver,
+        transport::{Connector, RustlsConnector, TcpConnector},
+    },
+};
 
-use crate::{Address, VaultError};
+use crate::{
+    Address, VaultError,
+    socket::{NoResolver, SocketConnector},
+};
+
+// At the level `trace`, `ureq` logs the bytes of requests and responses, with the token and data keys. A feature of
+// `log` removes that level from the program, so that no setting can turn it on.
+const _: () = assert!(
+    !matches!(log::STATIC_MAX_LEVEL, log::LevelFilter::Trace),
+    "the crate `log` needs its feature `max_level_debug`, and no `release_max_level_trace`"
+);
+
+/// Vault's responses have a few kilobytes, so this only protects the memory from a hostile server.
+pub(crate) const MAX_RESPONSE_BYTES: u64 = 1 << 20;
+
+/// All characters but the unreserved ones of RFC 3986, section 2.3.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 #[derive(Debug, Clone)]
 pub struct VaultSettings {
@@ -29,33 +56,39 @@ pub struct VaultSettings {
 
 pub struct Vault {
     settings: VaultSettings,
-    base: Url,
-    client: Client,
-    runtime: Runtime,
+    client: Agent,
 }
 
 impl Vault {
     /// Reads the certificate authorities. Doesn't connect, because Vault may be unavailable.
     pub fn new(settings: VaultSettings) -> Result<Self, VaultError> {
-        let client_error = |error: &dyn std::fmt::Display| VaultError::Client(error.to_string());
-        let base = Url::parse(&settings.address.base()).map_err(|error| client_error(&error))?;
-        let builder = Client::builder()
-            .redirect(redirect::Policy::none())
-            .no_proxy()
-            .timeout(settings.time_limit)
-            .connect_timeout(settings.time_limit)
+        #[expect(deprecated, reason = "`ring` has no post-quantum key exchange (decision 0033)")]
+        let tls = TlsConfig::builder()
+            .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
+            .root_certs(authorities(&settings)?.into())
+            .build();
+        let config = Agent::config_builder()
+            .tls_config(tls)
+            .https_only(matches!(settings.address, Address::Tls(_)))
+            .max_redirects(0)
+            .proxy(None)
+            .timeout_global(Some(settings.time_limit))
+            // The body of a refusal has Vault's reasons.
+            .http_status_as_error(false)
             // The buffers of an idle connection would keep the token and the last response in
             // memory.
-            .pool_max_idle_per_host(0);
-        let client =
-            configure_tls(builder, &settings)?.build().map_err(|error| client_error(&error))?;
-        let runtime = Builder::new_multi_thread()
-            .worker_threads(1)
-            .thread_name("vault")
-            .enable_all()
-            .build()
-            .map_err(|error| client_error(&error))?;
-        Ok(Self { settings, base, client, runtime })
+            .max_idle_connections(0)
+            .build();
+        let client = match &settings.address {
+            Address::Tls(_) | Address::Loopback(_) => {
+                let connector = ().chain(TcpConnector::default()).chain(RustlsConnector::default());
+                Agent::with_parts(config, connector, DefaultResolver::default())
+            }
+            Address::Socket(path) => {
+                Agent::with_parts(config, SocketConnector(path.clone()), NoResolver)
+            }
+        };
+        Ok(Self { settings, client })
     }
 
     /// The address for messages.
@@ -91,50 +124,62 @@ impl Vault {
         key: &str,
         body: Option<&Value>,
     ) -> Result<Vec<u8>, VaultError> {
-        let mut request = self
-            .client
-            .request(method, self.url(path)?)
+        let mut request = Request::builder()
+            .method(method)
+            .uri(self.url(path))
             // Agents may demand this header, because a browser that was tricked can't send it.
             .header("X-Vault-Request", "true");
         if let Some(token) = self.token()? {
-            request = request.header("X-Vault-Token", token);
+            request = request.header("X-Vault-Token", token.expose());
         }
         if let Some(namespace) = &self.settings.namespace {
             request = request.header("X-Vault-Namespace", namespace);
         }
-        if let Some(body) = body {
-            request = request.json(body);
-        }
-        let answer = self.runtime.block_on(async {
-            let response = request.send().await?;
-            Ok::<_, reqwest::Error>((response.status(), response.bytes().await?))
-        });
-        let (status, body) =
-            answer.map_err(|error| VaultError::unanswered(&error, self.address()))?;
-        if status.is_success() {
-            Ok(body.to_vec())
+        let (status, body) = self
+            .exchange(request, body)
+            .map_err(|error| VaultError::unanswered(&error, self.address()))?;
+        if (200..300).contains(&status) {
+            Ok(body)
         } else {
-            Err(VaultError::refused(status.as_u16(), &body, self.address(), key.to_owned()))
+            Err(VaultError::refused(status, &body, self.address(), key.to_owned()))
         }
     }
 
-    /// Each part of `path` is escaped, so a key's name can't lead out of the transit engine.
-    pub(crate) fn url(&self, path: &str) -> Result<Url, VaultError> {
-        let mut url = self.base.clone();
-        url.path_segments_mut()
-            .map_err(|()| VaultError::Client("its address can't have a path".to_owned()))?
-            .push("v1")
-            .extend(self.mount().split('/'))
-            .extend(path.split('/'));
-        Ok(url)
+    /// Returns the status and the body of the response.
+    fn exchange(
+        &self,
+        request: request::Builder,
+        body: Option<&Value>,
+    ) -> Result<(u16, Vec<u8>), ureq::Error> {
+        let mut response = match body {
+            Some(body) => {
+                let request = request.header("Content-Type", "application/json");
+                self.client.run(request.body(body.to_string())?)?
+            }
+            None => self.client.run(request.body(())?)?,
+        };
+        let body = response.body_mut().with_config().limit(MAX_RESPONSE_BYTES).read_to_vec()?;
+        Ok((response.status().as_u16(), body))
     }
 
-    fn token(&self) -> Result<Option<String>, VaultError> {
+    /// Each part of `path` is escaped, and `..` is left out, so a key's name can't lead out of the transit engine.
+    pub(crate) fn url(&self, path: &str) -> String {
+        let segments: Vec<_> = self
+            .mount()
+            .split('/')
+            .chain(path.split('/'))
+            .filter(|segment| !matches!(*segment, "." | ".."))
+            .map(|segment| utf8_percent_encode(segment, ESCAPED).to_string())
+            .collect();
+        format!("{}/v1/{}", self.settings.address.base(), segments.join("/"))
+    }
+
+    fn token(&self) -> Result<Option<SecretText>, VaultError> {
         let Some(path) = &self.settings.token_file else { return Ok(None) };
         let token = read_secret_text(path)?;
         // The token becomes an HTTP header.
         if token.expose().bytes().all(|byte| byte.is_ascii_graphic()) {
-            Ok(Some(token.expose().to_owned()))
+            Ok(Some(token))
         } else {
             Err(VaultError::TokenForm(path.clone()))
         }
@@ -146,47 +191,32 @@ struct Answer<T> {
     data: T,
 }
 
-/// Configures TLS so that only the configured authorities count.
-fn configure_tls(
-    builder: ClientBuilder,
-    settings: &VaultSettings,
-) -> Result<ClientBuilder, VaultError> {
-    // Also set for addresses without TLS, so that the library can't choose its own provider and the
-    // system's authorities.
-    let tls = |roots| {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let config = rustls::ClientConfig::builder_with_provider(provider)
-            .with_protocol_versions(&[&rustls::version::TLS13, &rustls::version::TLS12])
-            .map_err(|error| VaultError::Client(error.to_string()))?
-            .with_root_certificates(roots)
-            .with_no_client_auth();
-        Ok::<_, VaultError>(config)
-    };
+/// Returns the only authorities that count. An address without TLS has none.
+fn authorities(settings: &VaultSettings) -> Result<Vec<Certificate<'static>>, VaultError> {
     match (&settings.address, &settings.ca_certificate) {
-        (Address::Tls(_), Some(path)) => {
-            let bad = |what: String| VaultError::Authority { path: path.clone(), what };
-            let pem = std::fs::read(path).map_err(|error| bad(error.to_string()))?;
-            let mut roots = rustls::RootCertStore::empty();
-            for der in CertificateDer::pem_slice_iter(&pem) {
-                let der = der.map_err(|error| bad(format!("{error:?}")))?;
-                roots.add(der).map_err(|error| bad(error.to_string()))?;
-            }
-            if roots.is_empty() {
-                return Err(bad("it holds no certificate in PEM".to_owned()));
-            }
-            Ok(builder.https_only(true).use_preconfigured_tls(tls(roots)?))
-        }
+        (Address::Tls(_), Some(path)) => read_authorities(path),
         (Address::Tls(_), None) => {
             Err(VaultError::Settings("[vault] needs ca_certificate for an https address"))
         }
         (Address::Loopback(_) | Address::Socket(_), Some(_)) => {
             Err(VaultError::Settings("[vault] has a ca_certificate, but its address is not https"))
         }
-        (Address::Loopback(_), None) => {
-            Ok(builder.use_preconfigured_tls(tls(rustls::RootCertStore::empty())?))
-        }
-        (Address::Socket(path), None) => Ok(builder
-            .use_preconfigured_tls(tls(rustls::RootCertStore::empty())?)
-            .unix_socket(path.clone())),
+        (Address::Loopback(_) | Address::Socket(_), None) => Ok(Vec::new()),
     }
+}
+
+fn read_authorities(path: &Path) -> Result<Vec<Certificate<'static>>, VaultError> {
+    let bad = |what: String| VaultError::Authority { path: path.to_owned(), what };
+    let pem = std::fs::read(path).map_err(|error| bad(error.to_string()))?;
+    let mut certificates = Vec::new();
+    for der in CertificateDer::pem_slice_iter(&pem) {
+        let der = der.map_err(|error| bad(format!("{error:?}")))?;
+        certificates.push(Certificate::from_der(&der).to_owned());
+        // `ureq` would silently skip a certificate that can't be used.
+        rustls::RootCertStore::empty().add(der).map_err(|error| bad(error.to_string()))?;
+    }
+    if certificates.is_empty() {
+        return Err(bad("it holds no certificate in PEM".to_owned()));
+    }
+    Ok(certificates)
 }

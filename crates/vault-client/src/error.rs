@@ -1,6 +1,6 @@
 //! Errors of requests to Vault. They contain no token and nothing that Vault decrypted.
 
-use std::{error::Error as _, path::PathBuf};
+use std::path::PathBuf;
 
 use serde::Deserialize;
 use strongroom_secrets::SecretFileError;
@@ -75,14 +75,13 @@ impl VaultError {
         }
     }
 
-    /// No whole response came. Only the first cause is shown, because the others repeat the URL.
-    pub(crate) fn unanswered(error: &reqwest::Error, address: String) -> Self {
-        let causes = std::iter::successors(error.source(), |&cause| cause.source());
-        let what = causes.last().map_or_else(|| error.to_string(), ToString::to_string);
-        if error.is_builder() {
+    /// No whole response came. The library's errors contain no value of a request's headers.
+    pub(crate) fn unanswered(error: &ureq::Error, address: String) -> Self {
+        let what = short(&error.to_string());
+        if matches!(error, ureq::Error::Http(_)) {
             Self::Client(what)
         } else {
-            Self::Unavailable { address, what: short(&what) }
+            Self::Unavailable { address, what }
         }
     }
 }

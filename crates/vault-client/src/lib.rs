@@ -38,6 +38,7 @@
 mod address;
 mod connection;
 mod error;
+mod socket;
 mod transit;
 
 pub use address::{Address, AddressError};

@@ -1,9 +1,21 @@
-//! Which addresses and settings are accepted. Tests with a real Vault are in
+//! Accepted addresses and settings, and servers that misbehave. Tests with a real Vault are in
 //! `signer/tests/at_rest`.
 
-use std::{fs, path::Path, time::Duration};
+use std::{
+    fs,
+    io::{BufRead, BufReader, Write},
+    os::unix::{fs::PermissionsExt, net::UnixListener},
+    path::Path,
+    sync::Mutex,
+    thread,
+    time::Duration,
+};
 
-use crate::{Address, AddressError, Vault, VaultError, VaultSettings};
+use ureq::http::Method;
+
+use crate::{
+    Address, AddressError, Vault, VaultError, VaultSettings, connection::MAX_RESPONSE_BYTES,
+};
 
 #[test]
 fn an_address_must_use_https_or_be_on_this_machine() {
@@ -23,11 +35,21 @@ fn an_address_must_use_https_or_be_on_this_machine() {
         "https://vault.example/v1",
         "https://me@vault.example",
         "https://vault.example?x=1",
+        "https://vault.example#x",
+        "http://127.0.0.1:1@vault.example",
         "http://127.0.0.1:8100/v1",
     ] {
         assert!(matches!(more.parse::<Address>(), Err(AddressError::NotOnlyHost(_))), "{more}");
     }
-    for form in ["", "vault.example:8200", "ftp://vault.example", "unix:relative", "unix:"] {
+    for form in [
+        "",
+        "vault.example:8200",
+        "ftp://vault.example",
+        "unix:relative",
+        "unix:",
+        "https://:8200",
+        "https://vault.example:82000",
+    ] {
         assert!(matches!(form.parse::<Address>(), Err(AddressError::Malformed(_))), "{form}");
     }
 }
@@ -69,7 +91,81 @@ fn a_keys_name_never_leads_out_of_the_transit_engine() {
         ("keys/kek", "http://127.0.0.1:1/v1/team/transit/keys/kek"),
         ("keys/../../sys/seal", "http://127.0.0.1:1/v1/team/transit/keys/sys/seal"),
         ("keys/a?b#c", "http://127.0.0.1:1/v1/team/transit/keys/a%3Fb%23c"),
+        ("keys/%2e%2e", "http://127.0.0.1:1/v1/team/transit/keys/%252e%252e"),
     ] {
-        assert_eq!(vault.url(path).unwrap().as_str(), url);
+        assert_eq!(vault.url(path), url);
     }
+}
+
+const TOKEN: &str = "hvs.ZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZZ";
+
+/// Sends one request to a socket that answers with `response`, and then hangs.
+fn answered_with(response: &str) -> Result<Vec<u8>, VaultError> {
+    let home = tempfile::tempdir().unwrap();
+    let token_file = home.path().join("token");
+    fs::write(&token_file, TOKEN).unwrap();
+    fs::set_permissions(&token_file, fs::Permissions::from_mode(0o600)).unwrap();
+    let socket = home.path().join("socket");
+    let listener = UnixListener::bind(&socket).unwrap();
+    let address = format!("unix:{}", socket.display());
+    let vault =
+        Vault::new(VaultSettings { token_file: Some(token_file), ..settings(&address, None) })
+            .unwrap();
+    thread::scope(|scope| {
+        let server = scope.spawn(|| {
+            let (mut stream, _) = listener.accept().unwrap();
+            let lines = BufReader::new(&stream).lines().map(Result::unwrap);
+            let head: Vec<_> = lines.take_while(|line| !line.is_empty()).collect();
+            assert!(head.contains(&format!("x-vault-token: {TOKEN}")));
+            // The client may close the connection before it has read everything.
+            let _ = stream.write_all(response.as_bytes());
+            stream
+        });
+        let result = vault.send(Method::GET, "keys/kek", "kek", None);
+        server.join().unwrap();
+        result
+    })
+}
+
+#[test]
+fn a_misbehaving_server_is_unavailable() {
+    let too_long = "x".repeat(usize::try_from(MAX_RESPONSE_BYTES).unwrap() + 1);
+    for (response, reason) in [
+        ("HTTP/1.1 307 Moved\r\nLocation: /other\r\nContent-Length: 0\r\n\r\n", "status 307"),
+        ("", "timeout"),
+        ("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\nhalf", "timeout"),
+        (&format!("HTTP/1.1 200 OK\r\n\r\n{too_long}"), "larger than"),
+    ] {
+        let Err(VaultError::Unavailable { what, .. }) = answered_with(response) else {
+            panic!("{reason}")
+        };
+        assert!(what.contains(reason), "{what}");
+    }
+}
+
+/// Keeps everything that libraries log.
+struct LogLines(Mutex<Vec<String>>);
+
+impl log::Log for LogLines {
+    fn enabled(&self, _: &log::Metadata) -> bool {
+        true
+    }
+
+    fn log(&self, record: &log::Record) {
+        self.0.lock().unwrap().push(record.args().to_string());
+    }
+
+    fn flush(&self) {}
+}
+
+#[test]
+fn no_log_level_shows_the_token_or_a_response() {
+    static LINES: LogLines = LogLines(Mutex::new(Vec::new()));
+    assert!(log::set_logger(&LINES).is_ok());
+    log::set_max_level(log::LevelFilter::Trace);
+    let body = answered_with("HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nZZZZZZZZ").unwrap();
+    assert_eq!(body, b"ZZZZZZZZ");
+    let text = LINES.0.lock().unwrap().join("\n");
+    assert!(text.contains("GET"), "nothing was logged");
+    assert!(!text.contains("ZZZZ"), "{text}");
 }

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signature, VerifyingKey};
-use reqwest::Method;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_secrets::Secret;
+use ureq::http::Method;
 use zeroize::Zeroizing;
 
 use crate::{Vault, VaultError};

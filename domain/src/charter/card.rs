@@ -2,6 +2,7 @@
 
 use super::{Enrolment, Link};
 use crate::{Bytes, Digest};
+use serde::Deserialize;
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
@@ -18,14 +19,45 @@ pub fn card_digits(id: Uuid, public_keys: &[&[u8]]) -> String {
 }
 
 impl Enrolment {
-    /// The digits of this signer's card. They cover its id, all its keys and its certificate.
+    /// The digits of this signer's card. They cover its id and all its keys.
     pub fn card_digits(&self) -> String {
         let mut public_keys = vec![self.identity_key.as_slice(), self.sealing_key.as_slice()];
-        if let Link::Connected { tls_certificate_sha256, witness_key } = &self.link {
-            public_keys.push(tls_certificate_sha256.as_bytes());
+        if let Link::Connected { witness_key } = &self.link {
             public_keys.push(witness_key.as_slice());
         }
         card_digits(self.id.0, &public_keys)
+    }
+}
+
+/// The Ed25519 key with which a server or a Lightning gate signs its TLS handshakes. Its text is hexadecimal.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
+#[serde(try_from = "String")]
+pub struct TlsPublicKey(pub [u8; 32]);
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error("not a public key: expected 64 lower-case hexadecimal digits")]
+pub struct TlsPublicKeyError;
+
+impl fmt::Display for TlsPublicKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", Bytes(self.0.to_vec()))
+    }
+}
+
+impl FromStr for TlsPublicKey {
+    type Err = TlsPublicKeyError;
+
+    fn from_str(text: &str) -> Result<Self, TlsPublicKeyError> {
+        let bytes: Bytes = text.parse().map_err(|_digits| TlsPublicKeyError)?;
+        bytes.array().map(Self).ok_or(TlsPublicKeyError)
+    }
+}
+
+impl TryFrom<String> for TlsPublicKey {
+    type Error = TlsPublicKeyError;
+
+    fn try_from(text: String) -> Result<Self, TlsPublicKeyError> {
+        text.parse()
     }
 }
 
@@ -34,8 +66,7 @@ impl Enrolment {
 pub struct LogPin {
     /// The leaf of entry 1.
     pub genesis: Digest,
-    /// The SHA-256 of the server's certificate (DER).
-    pub server: Digest,
+    pub server: TlsPublicKey,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -53,8 +84,10 @@ impl FromStr for LogPin {
 
     fn from_str(text: &str) -> Result<Self, LogPinError> {
         let (genesis, server) = text.split_once(':').ok_or(LogPinError)?;
-        let parse = |hash: &str| hash.parse::<Digest>().map_err(|_digits| LogPinError);
-        Ok(Self { genesis: parse(genesis)?, server: parse(server)? })
+        Ok(Self {
+            genesis: genesis.parse().map_err(|_digits| LogPinError)?,
+            server: server.parse().map_err(|_digits| LogPinError)?,
+        })
     }
 }
 
@@ -69,19 +102,17 @@ mod tests {
             id: SignerId(Uuid::from_u128(1)),
             identity_key: Bytes(vec![2; 32]),
             sealing_key: Bytes(vec![3; 32]),
-            link: Link::Connected {
-                tls_certificate_sha256: Digest([4; 32]),
-                witness_key: Bytes(vec![5; 32]),
-            },
+            link: Link::Connected { witness_key: Bytes(vec![5; 32]) },
             label: None,
+            running: None,
         };
         // Computed with Python's hashlib.
-        assert_eq!(enrolment.card_digits(), "02709 81735 70072 82498");
+        assert_eq!(enrolment.card_digits(), "56801 24372 58626 55120");
     }
 
     #[test]
-    fn a_pin_has_exactly_two_hashes() {
-        let pin = LogPin { genesis: Digest([1; 32]), server: Digest([2; 32]) };
+    fn a_pin_has_exactly_two_parts() {
+        let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
         assert_eq!(pin.to_string().parse::<LogPin>(), Ok(pin));
         for text in [pin.genesis.to_string(), format!("{}:", pin.genesis), format!("{pin}:{pin}")] {
             assert_eq!(text.parse::<LogPin>(), Err(LogPinError), "{text}");

@@ -1,11 +1,11 @@
-//! Changes of people, machines, governance, witnesses and the log's keys. A change is made to a copy
+//! Changes of people, machines, governance, witnesses, programs and the log's keys. A change is made to a copy
 //! of the charter first, and refused if that would be invalid, for example because too few people
 //! could approve something. `governance.rs` says who must approve changes.
 
 use super::{CharterInForce, Governance, Machine, Person, Role, Witnessing};
 use crate::{Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
@@ -45,6 +45,10 @@ pub enum PeopleChange {
     ChangeGovernance(Governance),
     /// Changes who cosigns the log besides the signers, and how long cosignatures count.
     ChangeWitnesses(Witnessing),
+    /// Replaces the list of programs that signers may run. An empty list admits any program.
+    ChangePrograms {
+        programs: BTreeMap<Digest, Label>,
+    },
     /// Replaces both keys that sign checkpoints. The log gets its next name, as after a resumption, so
     /// that each name has only one pair of keys.
     ChangeLogKeys {
@@ -66,6 +70,7 @@ impl PeopleChange {
             Self::RemoveMachine { .. } => "remove-machine",
             Self::ChangeGovernance(_) => "change-governance",
             Self::ChangeWitnesses(_) => "change-witnesses",
+            Self::ChangePrograms { .. } => "change-programs",
             Self::ChangeLogKeys { .. } => "change-log-keys",
         }
     }
@@ -81,9 +86,10 @@ impl PeopleChange {
             | Self::RemoveKey { person, .. }
             | Self::Invite { person, .. }
             | Self::RemoveMachine { machine: person } => Some(*person),
-            Self::ChangeGovernance(_) | Self::ChangeWitnesses(_) | Self::ChangeLogKeys { .. } => {
-                None
-            }
+            Self::ChangeGovernance(_)
+            | Self::ChangeWitnesses(_)
+            | Self::ChangePrograms { .. }
+            | Self::ChangeLogKeys { .. } => None,
         }
     }
 }
@@ -168,10 +174,24 @@ impl CharterInForce {
                 }
                 self.witnessing = witnessing.clone();
             }
+            PeopleChange::ChangePrograms { programs } => self.change_programs(programs)?,
             PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;
             }
         }
+        Ok(())
+    }
+
+    fn change_programs(&mut self, programs: &BTreeMap<Digest, Label>) -> Result<(), Refusal> {
+        let refuse = |reason: &str| Err(Refusal::new(Rule::PeopleChange, reason));
+        if self.programs == *programs {
+            return refuse("these programs are already admitted");
+        }
+        // People see only the name in most places.
+        if programs.values().collect::<BTreeSet<_>>().len() != programs.len() {
+            return refuse("two programs have the same name: give each its own");
+        }
+        self.programs.clone_from(programs);
         Ok(())
     }
 

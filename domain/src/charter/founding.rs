@@ -113,6 +113,7 @@ impl From<&CharterText> for CharterInForce {
             people: charter.people.iter().map(|person| (person.id, person.clone())).collect(),
             machines: BTreeMap::new(),
             signers: charter.signers.iter().map(|signer| (signer.id, signer.clone())).collect(),
+            programs: BTreeMap::new(),
             governance: charter.governance.clone(),
             policy: charter.policy.clone(),
             destinations_since: since,

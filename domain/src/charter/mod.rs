@@ -13,7 +13,7 @@ mod rights;
 mod signers;
 mod witnessing;
 
-pub use card::{LogPin, LogPinError, card_digits};
+pub use card::{LogPin, LogPinError, TlsPublicKey, TlsPublicKeyError, card_digits};
 pub use change::PeopleChange;
 pub use event::{CharterEvent, PeopleChanged, PolicyChanged, PolicyTightened, SignersChanged};
 pub use founding::{CharterText, Founded, FoundingSignature};
@@ -21,14 +21,14 @@ pub use governance::Governance;
 pub use machine::{Machine, Signed};
 pub use person::{Person, Role};
 pub use resumption::{LogResumed, Resumption, ResumptionSignature};
-pub use signers::{Enrolment, Link, LinkError, SignerChange};
+pub use signers::{Enrolment, Link, SignerChange};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
 };
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Head, LogId, PersonId, Refusal, Rule, SignerId, Timestamp,
-    policy::{AllowlistDates, Policy},
+    Aggregate, Bytes, Corrupt, Digest, Head, LogId, PersonId, Refusal, Rule, SignerId, Timestamp,
+    policy::{AllowlistDates, Label, Policy},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -50,6 +50,9 @@ pub struct CharterInForce {
     pub people: BTreeMap<PersonId, Person>,
     pub machines: BTreeMap<PersonId, Machine>,
     pub signers: BTreeMap<SignerId, Enrolment>,
+    /// The SHA-256 and name of each program that signers may run. While it is empty, any program counts.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub programs: BTreeMap<Digest, Label>,
     pub governance: Governance,
     pub policy: Policy,
     /// When each destination was added to the allowlist. 1970 for those of the founding, because
@@ -100,6 +103,11 @@ impl CharterInForce {
                 format!("person {person} does not have the role {}", role.name()),
             )
         })
+    }
+
+    /// Whether a signer with this program may get new work.
+    pub fn admits(&self, program: Digest) -> bool {
+        self.programs.is_empty() || self.programs.contains_key(&program)
     }
 
     /// The origin of the log's checkpoints (C2SP tlog-checkpoint): `strongroom/<log>`, and after

@@ -2,7 +2,7 @@
 //! checks that a retired signer holds no key.
 
 use super::{CharterInForce, invalid};
-use crate::{Bytes, Digest, Refusal, Rule, SignerId, policy::Label};
+use crate::{Bytes, Refusal, Rule, SignerId, policy::Label, signer::Running};
 use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -32,16 +32,18 @@ impl SignerChange {
 
 /// A signer's public keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(try_from = "EnrolmentJson", into = "EnrolmentJson")]
+#[serde(from = "EnrolmentJson", into = "EnrolmentJson")]
 pub struct Enrolment {
     pub id: SignerId,
-    /// Ed25519. Signs its confirmations.
+    /// Ed25519. Signs its statements and its TLS handshakes.
     pub identity_key: Bytes,
     /// X25519. Other signers encrypt ceremony messages to it.
     pub sealing_key: Bytes,
     pub link: Link,
     /// What people call it at first.
     pub label: Option<Label>,
+    /// What it ran when it wrote its card. This counts until its first signed report or visit.
+    pub running: Option<Running>,
 }
 
 /// How a signer gets the log and gives its answers. It never changes, because ids and keys are never
@@ -50,9 +52,6 @@ pub struct Enrolment {
 pub enum Link {
     /// Over a network. The signer is also a witness of the log.
     Connected {
-        /// SHA-256 of its TLS certificate (DER). The server accepts no other certificate for this
-        /// signer.
-        tls_certificate_sha256: Digest,
         /// Ed25519. Cosigns checkpoints, and signs nothing else.
         witness_key: Bytes,
     },
@@ -60,7 +59,7 @@ pub enum Link {
     Offline,
 }
 
-/// An enrolment in an event. An offline signer has neither a certificate nor a witness key.
+/// An enrolment in an event. An offline signer has no witness key.
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct EnrolmentJson {
@@ -68,66 +67,44 @@ struct EnrolmentJson {
     identity_key: Bytes,
     sealing_key: Bytes,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    tls_certificate_sha256: Option<Digest>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
     witness_key: Option<Bytes>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     label: Option<Label>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    running: Option<Running>,
 }
 
 impl Link {
-    /// A connected signer has both, an offline one neither. Refuses one without the other.
-    pub fn new(certificate: Option<Digest>, witness_key: Option<Bytes>) -> Result<Self, LinkError> {
-        match (certificate, witness_key) {
-            (Some(tls_certificate_sha256), Some(witness_key)) => {
-                Ok(Self::Connected { tls_certificate_sha256, witness_key })
-            }
-            (None, None) => Ok(Self::Offline),
-            (Some(_), None) | (None, Some(_)) => Err(LinkError),
-        }
+    /// Only a connected signer has a witness key.
+    pub fn new(witness_key: Option<Bytes>) -> Self {
+        witness_key.map_or(Self::Offline, |witness_key| Self::Connected { witness_key })
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("a connected signer has a TLS certificate and a witness key, an offline one has neither")]
-pub struct LinkError;
-
-impl TryFrom<EnrolmentJson> for Enrolment {
-    type Error = LinkError;
-
-    fn try_from(json: EnrolmentJson) -> Result<Self, LinkError> {
-        let EnrolmentJson { id, identity_key, sealing_key, label, .. } = json;
-        let link = Link::new(json.tls_certificate_sha256, json.witness_key)?;
-        Ok(Self { id, identity_key, sealing_key, link, label })
+impl From<EnrolmentJson> for Enrolment {
+    fn from(json: EnrolmentJson) -> Self {
+        let EnrolmentJson { id, identity_key, sealing_key, label, running, .. } = json;
+        let link = Link::new(json.witness_key);
+        Self { id, identity_key, sealing_key, link, label, running }
     }
 }
 
 impl From<Enrolment> for EnrolmentJson {
     fn from(enrolment: Enrolment) -> Self {
-        let Enrolment { id, identity_key, sealing_key, link, label } = enrolment;
-        let (tls_certificate_sha256, witness_key) = match link {
-            Link::Connected { tls_certificate_sha256, witness_key } => {
-                (Some(tls_certificate_sha256), Some(witness_key))
-            }
-            Link::Offline => (None, None),
+        let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
+        let witness_key = match link {
+            Link::Connected { witness_key } => Some(witness_key),
+            Link::Offline => None,
         };
-        Self { id, identity_key, sealing_key, tls_certificate_sha256, witness_key, label }
+        Self { id, identity_key, sealing_key, witness_key, label, running }
     }
 }
 
 impl Enrolment {
-    /// `None` if the signer is offline.
-    pub const fn certificate(&self) -> Option<Digest> {
-        match &self.link {
-            Link::Connected { tls_certificate_sha256, .. } => Some(*tls_certificate_sha256),
-            Link::Offline => None,
-        }
-    }
-
     /// `None` if the signer is offline, because only connected signers are witnesses.
     pub const fn witness_key(&self) -> Option<&Bytes> {
         match &self.link {
-            Link::Connected { witness_key, .. } => Some(witness_key),
+            Link::Connected { witness_key } => Some(witness_key),
             Link::Offline => None,
         }
     }
@@ -149,16 +126,11 @@ impl CharterInForce {
         next.change_signers(change)?;
         if let SignerChange::Enrol(enrolment) = change {
             let shares_key = |other: &&Enrolment| {
-                let same_certificate = enrolment.certificate().is_some()
-                    && other.certificate() == enrolment.certificate();
-                other.id != enrolment.id
-                    && (same_certificate || other.sealing_key == enrolment.sealing_key)
+                other.id != enrolment.id && other.sealing_key == enrolment.sealing_key
             };
             if let Some(other) = next.signers.values().find(shares_key) {
                 let other = other.id;
-                return invalid(format!(
-                    "signer {other} already has this certificate or sealing key"
-                ));
+                return invalid(format!("signer {other} already has this sealing key"));
             }
         }
         next.check_witnesses()?;

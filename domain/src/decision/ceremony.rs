@@ -3,7 +3,7 @@
 //! be used only if all have confirmed the same one.
 
 use super::{
-    Events, check_trusted, custody,
+    Events, check_programs, check_trusted, custody,
     proposal::{self, NewProposal},
     signers, tiers,
 };
@@ -34,6 +34,7 @@ pub(super) fn request(
         return Err(Refusal::new(Rule::SignerState, reason));
     }
     check_trusted(state, &plan.participants)?;
+    check_programs(state, &plan.participants)?;
     tiers::check_participants(charter, plan.protocol, &plan.participants)?;
     tiers::check_witnesses(charter, &plan, cosigners.len())?;
     let id = plan.key;

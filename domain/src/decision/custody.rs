@@ -231,12 +231,6 @@ pub(super) fn derive_address(
     Ok(Events::default().with(Stream::Wallet(id), events))
 }
 
-/// Records that the server has reached a signer.
-pub(super) fn reach(state: &State, id: SignerId) -> Result<Events, Refusal> {
-    let signer = existing_or_new(&state.signers, &id);
-    Ok(Events::default().with(Stream::Signer(id), signer.decide(signer::Command::Reach)?))
-}
-
 /// Records that the server can't reach a signer any more.
 pub(super) fn lose(state: &State, id: SignerId, reason: String) -> Result<Events, Refusal> {
     let signer = existing_or_new(&state.signers, &id);

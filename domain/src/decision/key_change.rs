@@ -112,8 +112,9 @@ pub(super) fn request(
 ) -> Result<Events, Refusal> {
     let NewProposal { id, maker, .. } = new_proposal;
     let key_id = change.key;
-    let (key, _) = find(state, key_id)?;
+    let (key, active) = find(state, key_id)?;
     check_holders(state, &change)?;
+    signers::check_programs(state, change.holders_after(active)?.values())?;
     check_policy(state, &change)?;
     check_tier(state, &change)?;
     let subject = Subject::from(change.clone());

@@ -49,7 +49,7 @@ pub(crate) use payment::{check_attempt, check_released, find_request};
 pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
-pub use signers::check_trusted;
+pub use signers::{check_programs, check_trusted};
 pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
 
@@ -216,7 +216,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
             reserves::close(state, aborted.person, crate::reserves::Command::Abort(aborted))
         }
         C::RemarkReserves(remarked) => reserves::remark(state, remarked),
-        C::ReachSigner { signer } => custody::reach(state, signer),
+        C::ReachSigner { signer, report } => signers::reach(state, signer, report, now),
         C::LoseSigner { signer, reason } => custody::lose(state, signer, reason),
         C::SeeDeposit { deposit, seen } => custody::see(state, deposit, seen),
         C::CreditDeposit { deposit, confirmations } => {

@@ -117,6 +117,7 @@ pub(super) fn authorise(
     freeze::check(state, intent)?;
     check_released(request, request.delay_s, now)?;
     check_attempt(state, intent, &attempt)?;
+    signers::check_programs(state, &attempt.signers)?;
     let reserve_balance = |account_nonce, own_pays_fee| {
         let transfer = id;
         let from = request.sender();

@@ -1,12 +1,12 @@
-//! Signers: officers quarantine them, and custodians visit those without a network.
+//! Signers: they report what they run, officers quarantine them, and custodians visit those without a network.
 
 use super::{Events, labels};
 use crate::{
-    Aggregate as _, Bytes, ProposalId, Refusal, Rule, SignerId, State, Stream,
+    Aggregate as _, Bytes, ProposalId, Refusal, Rule, SignerId, State, Stream, Timestamp,
     aggregate::existing_or_new,
     charter::{Enrolment, Role},
     labels::{LabelChanged, Labelled},
-    signer::{CUSTODIANS, Command, Enrolled, Quarantined, Visited},
+    signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
     statement,
 };
 
@@ -24,6 +24,52 @@ pub fn check_trusted<'a>(
             Err(Refusal::new(Rule::SignerQuarantined, reason))
         }
     }
+}
+
+/// Refuses signers whose program the quorum has not admitted. Call it only where signers get new work. Work under
+/// way goes on, because an old version isn't a theft.
+pub fn check_programs<'a>(
+    state: &State,
+    signers: impl IntoIterator<Item = &'a SignerId>,
+) -> Result<(), Refusal> {
+    let charter = state.charter.in_force()?;
+    if charter.programs.is_empty() {
+        return Ok(());
+    }
+    for id in signers {
+        let reason = match state.signers.get(id).and_then(|signer| signer.running.as_ref()) {
+            Some(running) if charter.admits(running.program) => continue,
+            Some(running) => format!(
+                "signer {id} runs the program with SHA-256 {}, which is not admitted",
+                running.program
+            ),
+            None => format!("signer {id} has not said yet which program it runs"),
+        };
+        return Err(Refusal::new(Rule::ProgramNotAdmitted, reason));
+    }
+    Ok(())
+}
+
+/// Records that the server has reached a signer, and what the signer runs. Also records a program that isn't admitted.
+pub(super) fn reach(
+    state: &State,
+    id: SignerId,
+    report: ProgramReport,
+    now: Timestamp,
+) -> Result<Events, Refusal> {
+    let charter = state.charter.in_force()?;
+    if charter.is_offline(id) {
+        let reason = format!("signer {id} is offline, so only its visits say what it runs");
+        return Err(Refusal::new(Rule::SignerState, reason));
+    }
+    let text = statement::program(charter.log, id, &report.running, report.at);
+    if !has_signed(state, id, &text, &report.signature)? {
+        let reason = format!("signer {id} did not sign this report for this log");
+        return Err(Refusal::new(Rule::ReportInvalid, reason));
+    }
+    report.check(now)?;
+    let events = existing_or_new(&state.signers, &id).decide(Command::Reach(report))?;
+    Ok(Events::default().with(Stream::Signer(id), events))
 }
 
 /// Whether the signer signed `text` with the identity key that the charter lists.
@@ -79,8 +125,9 @@ pub(crate) fn enrol(
     decision: &mut Events,
 ) -> Result<(), Refusal> {
     let enrolled = Enrolled {
+        running: enrolment.running.clone(),
         identity_key: enrolment.identity_key.clone(),
-        tls_certificate_sha256: enrolment.certificate(),
+        offline: enrolment.is_offline(),
     };
     let events = existing_or_new(&state.signers, &enrolment.id).decide(Command::Enrol(enrolled))?;
     decision.add(Stream::Signer(enrolment.id), events);

@@ -28,6 +28,7 @@ pub(super) fn authorise_return(
     let intent = &request.intent;
     freeze::check(state, intent)?;
     let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
+    super::check_programs(state, &returned.attempt.signers)?;
     if !holding.funds.is_reserved(id) {
         let reason = "nothing is set aside for this transfer";
         return Err(Refusal::new(Rule::WalletReserved, reason));

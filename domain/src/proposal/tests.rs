@@ -68,6 +68,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> Verified {
         people: [(approver.id, approver)].into(),
         signers: BTreeMap::new(),
         machines: BTreeMap::new(),
+        programs: BTreeMap::new(),
         governance: Governance {
             policy: Vec::new(),
             people: Vec::new(),

@@ -1,23 +1,25 @@
 //! A signer, as the log knows it: whether the server reaches it, what it answered at its last visit if
-//! it is offline, and whether people trust it. Other signers depend only on whether people trust it.
+//! it is offline, what it runs, and whether people trust it. Other signers depend only on the last two.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, Digest, PersonId, ProposalId, Refusal, Rule, Timestamp,
-    event::events, freeze::check_reason, policy::Label,
+    Aggregate, Bytes, Corrupt, PersonId, ProposalId, Refusal, Rule, Timestamp, event::events,
+    freeze::check_reason, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 
+mod program;
 #[cfg(test)]
 mod tests;
 mod visit;
 
+pub use program::{MAX_REPORT_AGE_S, ProgramReport, Running};
 pub use visit::{CUSTODIANS, Visited};
 
 events! {
     SignerEvent {
         /// The charter names the signer.
         Enrolled = "signer.enrolled";
-        /// The server reached the signer, which has this log.
+        /// The server reached the signer, which has this log and says what it runs.
         Reached = "signer.reached";
         /// The server could not reach the signer.
         Lost = "signer.lost";
@@ -33,16 +35,20 @@ events! {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Enrolled {
+    /// What its card says that it runs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running: Option<Running>,
     /// Ed25519.
     pub identity_key: Bytes,
-    /// SHA-256 of its TLS certificate (DER). `None` if it is offline.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub tls_certificate_sha256: Option<Digest>,
+    /// It has no network, so custodians carry the log to it.
+    pub offline: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Reached {}
+pub struct Reached {
+    pub report: ProgramReport,
+}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -68,6 +74,12 @@ pub struct Released {
 pub struct Signer {
     /// Whether the server reaches it, as the server says.
     pub reach: Reach,
+    /// What it runs, by its last report or visit, or else by its card. `None` if it has never said so.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub running: Option<Running>,
+    /// The time of its newest recorded report, by its own clock.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reported_at: Option<Timestamp>,
     /// While this is set, other signers don't work with the signer, and sign nothing in which it
     /// has a part.
     pub quarantine: Option<Quarantined>,
@@ -99,7 +111,8 @@ pub enum Reach {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Command {
     Enrol(Enrolled),
-    Reach,
+    /// The caller has checked the report's signature and age.
+    Reach(ProgramReport),
     Lose {
         reason: String,
     },
@@ -121,6 +134,20 @@ impl Signer {
             Reach::Active => "active",
             Reach::Unreachable => "unreachable",
         }
+    }
+
+    fn record_report(&self, report: ProgramReport) -> Result<Vec<SignerEvent>, Refusal> {
+        let is_same = self.running.as_ref() == Some(&report.running);
+        if is_same && self.reach == Reach::Active {
+            return Ok(Vec::new());
+        }
+        // Otherwise a stolen server could undo an update with a report from just before it.
+        if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
+            let at = report.at;
+            let reason = format!("the report is of {at}, but the log has one of {newest} already");
+            return Err(Refusal::new(Rule::ReportTime, reason));
+        }
+        Ok(vec![Reached { report }.into()])
     }
 
     fn record_visit(&self, visited: Visited) -> Result<Vec<SignerEvent>, Refusal> {
@@ -166,14 +193,12 @@ impl Aggregate for Signer {
                 Err(Refusal::new(Rule::SignerState, "the signer is not quarantined"))
             }
             (_, Command::Visit(visited)) => self.record_visit(visited),
-            (Reach::Enrolled | Reach::Unreachable, Command::Reach) => Ok(vec![Reached {}.into()]),
+            (_, Command::Reach(report)) => self.record_report(report),
             (Reach::Enrolled | Reach::Active, Command::Lose { reason }) => {
                 Ok(vec![Lost { reason }.into()])
             }
             // Nothing has changed.
-            (Reach::Active, Command::Reach) | (Reach::Unreachable, Command::Lose { .. }) => {
-                Ok(Vec::new())
-            }
+            (Reach::Unreachable, Command::Lose { .. }) => Ok(Vec::new()),
         }
     }
 
@@ -181,8 +206,15 @@ impl Aggregate for Signer {
         use SignerEvent as E;
         let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
         match (self.reach, event) {
-            (Reach::Unknown, E::Enrolled(_)) => self.reach = Reach::Enrolled,
-            (Reach::Enrolled | Reach::Unreachable, E::Reached(_)) => self.reach = Reach::Active,
+            (Reach::Unknown, E::Enrolled(enrolled)) => {
+                self.reach = Reach::Enrolled;
+                self.running.clone_from(&enrolled.running);
+            }
+            (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Reached(reached)) => {
+                self.reach = Reach::Active;
+                self.running = Some(reached.report.running.clone());
+                self.reported_at = self.reported_at.max(Some(reached.report.at));
+            }
             (Reach::Enrolled | Reach::Active, E::Lost(_)) => self.reach = Reach::Unreachable,
             (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Quarantined(quarantined))
                 if self.quarantine.is_none() =>
@@ -196,6 +228,7 @@ impl Aggregate for Signer {
             (Reach::Enrolled | Reach::Active | Reach::Unreachable, E::Visited(visited)) => {
                 let before = self.visit.replace(visited.clone()).map(|before| before.seal);
                 self.seal_before = before.filter(|before| *before != visited.seal);
+                self.running = Some(visited.running.clone());
                 self.is_pardoned = false;
             }
             (_, _) => return Err(corrupt),

@@ -4,7 +4,12 @@ use super::*;
 use crate::{Bytes, Digest, scenario::given};
 
 fn enrolled() -> Enrolled {
-    Enrolled { identity_key: Bytes(vec![1; 32]), tls_certificate_sha256: Some(Digest([2; 32])) }
+    Enrolled { running: None, identity_key: Bytes(vec![1; 32]), offline: false }
+}
+
+fn report() -> ProgramReport {
+    let running = Running { program: Digest([3; 32]), hsm: None };
+    ProgramReport { running, enclave: None, at: Timestamp::default(), signature: Bytes::default() }
 }
 
 fn lose() -> Command {
@@ -25,22 +30,22 @@ fn a_signer_is_enrolled_once() {
 
 #[test]
 fn the_server_reports_only_on_enrolled_signers() {
-    given::<Signer>([]).when(Command::Reach).then_refused(Rule::SignerState);
+    given::<Signer>([]).when(Command::Reach(report())).then_refused(Rule::SignerState);
     given::<Signer>([]).when(lose()).then_refused(Rule::SignerState);
 }
 
 #[test]
 fn a_repeated_report_changes_nothing() {
-    let reached = || SignerEvent::from(Reached {});
-    given::<Signer>([enrolled().into()]).when(Command::Reach).then([reached()]);
-    given::<Signer>([enrolled().into(), reached()]).when(Command::Reach).then_nothing();
+    let reached = || SignerEvent::from(Reached { report: report() });
+    given::<Signer>([enrolled().into()]).when(Command::Reach(report())).then([reached()]);
+    given::<Signer>([enrolled().into(), reached()]).when(Command::Reach(report())).then_nothing();
     given::<Signer>([enrolled().into(), reached()]).when(lose()).then([lost()]);
     given::<Signer>([enrolled().into(), lost()]).when(lose()).then_nothing();
-    given::<Signer>([enrolled().into(), lost()]).when(Command::Reach).then([reached()]);
+    given::<Signer>([enrolled().into(), lost()]).when(Command::Reach(report())).then([reached()]);
 }
 
 #[test]
 fn a_log_that_mentions_a_signer_before_its_enrolment_is_damaged() {
-    given::<Signer>([]).cannot_be_followed_by(Reached {});
+    given::<Signer>([]).cannot_be_followed_by(Reached { report: report() });
     given::<Signer>([enrolled().into(), lost()]).cannot_be_followed_by(lost());
 }

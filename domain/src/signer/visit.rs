@@ -1,6 +1,7 @@
 //! A visit to an offline signer. Two custodians unlocked it, it did what its own copy of the log
 //! asked of it, and they brought its answers to the server.
 
+use super::Running;
 use crate::{
     Bytes, Head, PersonId, SignerId, Timestamp,
     policy::Label,
@@ -26,6 +27,8 @@ pub struct Visited {
     pub custodians: BTreeSet<PersonId>,
     /// The number on the sealed bag with the signer's seed words, as the custodians read it.
     pub seal: Label,
+    /// What the signer ran at this visit.
+    pub running: Running,
     /// What the signer did by itself, as if the server had ordered it.
     pub answers: Vec<(Order, Reply)>,
     /// Ed25519 of the signer's identity key over [`crate::statement::visit`].

@@ -6,6 +6,7 @@ use crate::{
     approval_key::ApprovalKey,
     charter::{CharterInForce, Cosignatures, Enrolment, Governance, Person, WitnessAlgorithm},
     policy::Requirement,
+    signer::Running,
 };
 use std::fmt::Write as _;
 
@@ -42,6 +43,12 @@ pub(crate) fn describe_key(key: &ApprovalKey) -> String {
              on pages of {origin} for {rp_id}\n"
         ),
     }
+}
+
+pub(crate) fn describe_running(running: &Running) -> String {
+    let Running { program, hsm } = running;
+    let hsm = hsm.as_ref().map_or_else(String::new, |hsm| format!(", with the HSM {hsm}"));
+    format!("SHA-256 {program}{hsm}")
 }
 
 pub(crate) fn governance(governance: &Governance) -> String {

@@ -41,10 +41,11 @@ fn signers(text: &mut String, signers: &[Enrolment]) {
             "signer {}\n  identity {}\n  sealing {}",
             signer.id, signer.identity_key, signer.sealing_key
         );
+        if let Some(running) = &signer.running {
+            let _ = writeln!(text, "  says it runs {}", super::charter::describe_running(running));
+        }
         let _ = match &signer.link {
-            Link::Connected { tls_certificate_sha256, witness_key } => {
-                writeln!(text, "  certificate {tls_certificate_sha256}\n  witness {witness_key}")
-            }
+            Link::Connected { witness_key } => writeln!(text, "  witness {witness_key}"),
             Link::Offline => writeln!(text, "  offline"),
         };
         if let Some(label) = &signer.label {

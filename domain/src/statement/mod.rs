@@ -16,7 +16,8 @@ pub use facts::{
 pub use founding::{founding, resumption};
 pub use policy::policy_facts;
 pub use signer::{
-    abstention, backup, confirmation, drill, epoch_confirmation, reserve_proof, spend_proof, visit,
+    abstention, backup, confirmation, drill, epoch_confirmation, program, reserve_proof,
+    spend_proof, visit,
 };
 
 use crate::{

@@ -2,10 +2,10 @@
 
 use super::approval::escaped;
 use crate::{
-    Bytes, Digest, KeyId, LogId, PersonId, SignerId, TransferId, WalletId,
+    Bytes, Digest, KeyId, LogId, PersonId, SignerId, Timestamp, TransferId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
-    signer::Visited,
+    signer::{Running, Visited},
 };
 use std::fmt::Write as _;
 
@@ -89,13 +89,15 @@ pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
 
 /// What an offline signer signs at the end of a visit.
 pub fn visit(log: LogId, visited: &Visited) -> String {
-    let Visited { signer, number, head, at, custodians, seal, answers, signature: _ } = visited;
+    let Visited { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
+        visited;
     let mut text = format!(
         "Strongroom visit, version 1\n\nLog: {log}\nSigner: {signer}\nVisit: {number}\n\
-         Read up to: entry {} with leaf {}\nAt: {at}\nSeal: {}\n",
+         Read up to: entry {} with leaf {}\nAt: {at}\nSeal: {}\n{}",
         head.position,
         head.leaf,
-        escaped(&seal.to_string())
+        escaped(&seal.to_string()),
+        running_lines(running)
     );
     // Writing to a String does not fail.
     for custodian in custodians {
@@ -104,6 +106,21 @@ pub fn visit(log: LogId, visited: &Visited) -> String {
     let answers = Digest::of(&serde_json::to_vec(answers).unwrap_or_default());
     let _ = writeln!(text, "Answers: SHA-256 {answers}");
     text
+}
+
+/// What a connected signer signs to say what it runs.
+pub fn program(log: LogId, signer: SignerId, running: &Running, at: Timestamp) -> String {
+    format!(
+        "Strongroom program report, version 1\n\nLog: {log}\nSigner: {signer}\nAt: {at}\n{}",
+        running_lines(running)
+    )
+}
+
+fn running_lines(running: &Running) -> String {
+    let Running { program, hsm } = running;
+    // A label has no line breaks, so it can't add a line.
+    let hsm = hsm.as_ref().map_or_else(String::new, |hsm| format!("HSM: {hsm}\n"));
+    format!("Program: SHA-256 {program}\n{hsm}")
 }
 
 fn numbered_officers(officers: &[PersonId]) -> String {

@@ -67,7 +67,7 @@ fn confirm_epoch(holder: SignerId, epoch: u32) -> Command {
     Command::ConfirmEpoch { key: FROST_KEY, confirmed: epoch_confirmed(holder, epoch, 8) }
 }
 
-fn quarantine(n: u8) -> Command {
+pub(crate) fn quarantine(n: u8) -> Command {
     let quarantined = Quarantined { person: OLA, reason: "its machine was stolen".to_owned() };
     Command::QuarantineSigner { signer: signer(n), quarantined }
 }
@@ -77,8 +77,9 @@ fn enrolment(n: u8) -> Enrolment {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
         sealing_key: Bytes(vec![n; 32]),
-        link: link(n, &witness_key_of(n + 10)),
+        link: link(&witness_key_of(n + 10)),
         label: None,
+        running: None,
     }
 }
 
@@ -363,7 +364,7 @@ fn a_quorum_enrols_and_retires_signers_which_are_witnesses_too() {
     let same_identity = Subject::Signers(SignerChange::Enrol(same_identity));
     book.refused(propose(&book, 1, same_identity), Rule::CharterInvalid);
     // An outside witness has this key, which would count as two witnesses.
-    let same_witness = Enrolment { link: link(5, &witness_key_of(5)), ..enrolment(5) };
+    let same_witness = Enrolment { link: link(&witness_key_of(5)), ..enrolment(5) };
     let same_witness = Subject::Signers(SignerChange::Enrol(same_witness));
     book.refused(propose(&book, 1, same_witness), Rule::CharterInvalid);
     book.put(propose(&book, 1, enrol(5))).unwrap();

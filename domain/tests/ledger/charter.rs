@@ -3,7 +3,7 @@
 
 use crate::{book::Book, names::*};
 use strongroom_domain::{
-    Bytes, Command, Digest, PersonId, Rule,
+    Bytes, Command, PersonId, Rule,
     approval_key::ApprovalKey,
     charter::{CharterInForce, CharterText, Founded, Link, OutsideWitness, Role},
     statement,
@@ -71,8 +71,7 @@ fn an_inconsistent_charter_is_refused() {
     refused(changed(|c| c.log_key = Bytes(vec![0; 31])), invalid);
     refused(changed(|c| c.signers[1].sealing_key = Bytes(vec![1; 31])), invalid);
     refused(changed(|c| c.log_key_ml_dsa_44 = Bytes(vec![1; 1311])), invalid);
-    let cosigns_with =
-        |witness_key| Link::Connected { tls_certificate_sha256: Digest([2; 32]), witness_key };
+    let cosigns_with = |witness_key| Link::Connected { witness_key };
     refused(changed(|c| c.signers[1].link = cosigns_with(Bytes(vec![1; 31]))), invalid);
     refused(changed(|c| c.signers[1].link = c.signers[0].link.clone()), invalid);
     let own = |c: &mut CharterText| {
@@ -113,7 +112,7 @@ fn people_need_a_role_for_everything_they_do() {
     let charter = book.state.charter.in_force().unwrap();
     assert!(charter.require_role(ANN, Role::Initiator).is_ok());
     assert_eq!(charter.people[&BEN].approval_keys.len(), 1);
-    assert_eq!(charter.signers[&signer(2)].certificate(), Some(Digest([2; 32])));
+    assert_eq!(charter.signers[&signer(2)].sealing_key, Bytes(vec![2; 32]));
 }
 
 /// A signer that cosigns two histories could use its share in both. So two histories may only both

@@ -1,9 +1,12 @@
 //! Accounts, addresses and deposits, and what a reorganisation does to them.
 
-use crate::{book::*, commands::*, institution::name_requested, names::*, policy::enact};
+use crate::{
+    book::*, commands::*, institution::name_requested, names::*, policy::enact,
+    signer_programs::reach,
+};
 use strongroom_domain::{
     AccountId, AddressPath, Amount, Branch, ClearanceStatus, Command, DepositId, Network,
-    ProposalId, Rule, SignerId, State, Stream, Token,
+    ProposalId, Rule, State, Stream, Token,
     account::Claim,
     clearance::About,
     clearance_status, decide,
@@ -289,10 +292,9 @@ fn only_signers_of_the_charter_can_be_reached_or_lost() {
     let mut book = Book::founded();
     let signer = signer(1);
     let lose = || Command::LoseSigner { signer, reason: "timed out".to_owned() };
-    assert_eq!(book.put(Command::ReachSigner { signer }).unwrap().len(), 1);
-    assert_eq!(book.put(Command::ReachSigner { signer }), Ok(vec![]));
+    assert_eq!(book.put(reach(&book, 1)).unwrap().len(), 1);
+    assert_eq!(book.put(reach(&book, 1)), Ok(vec![]));
     assert_eq!(book.put(lose()).unwrap().len(), 1);
     assert_eq!(book.put(lose()), Ok(vec![]));
-    let stranger = SignerId(Uuid::from_u128(0x3ff));
-    book.refused(Command::ReachSigner { signer: stranger }, Rule::SignerState);
+    book.refused(reach(&book, 99), Rule::SignerState);
 }

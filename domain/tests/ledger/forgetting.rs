@@ -3,7 +3,7 @@
 //! date, and one that isn't newer than a forgotten one is refused. For deposits, the height of their
 //! block counts instead.
 
-use crate::{book::*, commands::*, names::*};
+use crate::{book::*, commands::*, names::*, signer_programs::reach};
 use strongroom_domain::{
     Command, DepositId, Intent, Network, ProposalId, REMEMBERED_S, Rule, Spends, Timestamp,
     TransferId,
@@ -20,7 +20,7 @@ fn dated(time: Timestamp) -> Uuid {
 /// Waits until everything that is over now is forgotten.
 pub(crate) fn forget(book: &mut Book) {
     book.wait(REMEMBERED_S + 3_600);
-    book.put(Command::ReachSigner { signer: signer(1) }).unwrap();
+    book.put(reach(book, 1)).unwrap();
 }
 
 /// A request for 1 000 of the client's ether.

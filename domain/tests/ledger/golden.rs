@@ -133,7 +133,8 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
         put(&mut book, Command::ReorganiseDeposit { deposit });
         put(&mut book, Command::SeeDeposit { deposit, seen });
     }
-    put(&mut book, Command::ReachSigner { signer: signer(1) });
+    let reach = crate::signer_programs::reach(&book, 1);
+    put(&mut book, reach);
     put(&mut book, Command::LoseSigner { signer: signer(1), reason: "timed out".to_owned() });
     let quarantined = Quarantined { reason: "a bad share".to_owned(), culprit: Some(signer(2)) };
     put(&mut book, Command::QuarantineKey { key: FROST_KEY, quarantined });

@@ -3,7 +3,7 @@
 
 use crate::{
     book::*, commands::*, forgetting::pay, governance::proposal_id, institution::*, names::*,
-    orders, policy,
+    orders, policy, signer_programs::reach,
 };
 use strongroom_domain::{
     AccountId, Branch, ClientId, Command, DepositId, FreezeId, Intent, KeyId, Network, ProposalId,
@@ -54,10 +54,10 @@ const KINDS: [Kind; 8] = [
         let ask = Command::RequestKey { proposal, plan, cosigners, maker: MAKER, expires_at };
         vec![ask, Command::CancelProposal { proposal, person: MAKER }]
     }),
-    ("a signer that comes and goes", 0, |_, _| {
+    ("a signer that comes and goes", 0, |book, _| {
         let signer = signer(1);
         let reason = "x".repeat(500);
-        vec![Command::ReachSigner { signer }, Command::LoseSigner { signer, reason }]
+        vec![reach(book, 1), Command::LoseSigner { signer, reason }]
     }),
     ("a freeze", 750, |_, n| {
         let address = address(&format!("rltc1qmore{n}"));

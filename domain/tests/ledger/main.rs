@@ -51,6 +51,7 @@ mod reserves;
 mod resumption;
 mod rotation;
 mod rules;
+mod signer_programs;
 mod snapshots;
 mod statements;
 mod stuck;

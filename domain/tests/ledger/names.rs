@@ -151,9 +151,9 @@ pub(crate) fn governance(approvals: u8, group: &str) -> Governance {
     }
 }
 
-/// The link of a connected signer with certificate `n`.
-pub(crate) fn link(n: u8, witness: &SigningKey) -> Link {
-    Link::Connected { tls_certificate_sha256: Digest([n; 32]), witness_key: public(witness) }
+/// The link of a connected signer that cosigns with this key.
+pub(crate) fn link(witness: &SigningKey) -> Link {
+    Link::Connected { witness_key: public(witness) }
 }
 
 pub(crate) fn charter() -> CharterText {
@@ -161,8 +161,9 @@ pub(crate) fn charter() -> CharterText {
         id: signer(n),
         identity_key: public(&key_of(signer(n).0)),
         sealing_key: Bytes(vec![n; 32]),
-        link: link(n, &witness_key_of(n)),
+        link: link(&witness_key_of(n)),
         label: None,
+        running: None,
     };
     CharterText {
         log: LOG,

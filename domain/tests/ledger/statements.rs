@@ -175,6 +175,7 @@ fn statements_about_people_name_them_and_their_rights() {
         PeopleChange::EnrolMachine(machine),
         PeopleChange::ChangeGovernance(governance),
         PeopleChange::ChangeWitnesses(witnessing),
+        crate::signer_programs::admit(&[Digest([1; 32])]),
         new_log_keys(),
     ] {
         let name = format!("approve-{}.v1.txt", change.name());
@@ -250,7 +251,7 @@ fn no_two_charters_read_alike() {
         &|c| c.policy.visits = Some(Visits::USUAL),
         &|c| c.policy.reserves_every_s = Some(86_400),
         &|c| c.log_key_ml_dsa_44 = Bytes(vec![6; 1312]),
-        &|c| c.signers[0].link = link(1, &witness_key_of(9)),
+        &|c| c.signers[0].link = link(&witness_key_of(9)),
         &|c| c.witnessing.max_age_s = 601,
         &|c| drop(c.witnessing.outside.pop()),
         &|c| c.witnessing.outside[0].name.push('x'),

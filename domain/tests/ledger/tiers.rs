@@ -147,7 +147,7 @@ fn an_offline_signer_never_becomes_a_connected_one() {
     let mut book = institution(&[1], |_| ());
     let offline = book.state.charter.in_force().unwrap().signers[&signer(1)].clone();
     let mut connected = offline.clone();
-    connected.link = link(1, &witness_key_of(1));
+    connected.link = link(&witness_key_of(1));
     let mut renamed = connected.clone();
     renamed.id = signer(9);
     for (enrolment, rule) in [(connected, Rule::SignerState), (renamed, Rule::CharterInvalid)] {

@@ -11,11 +11,11 @@ use crate::{
     tiers::{WALLET, institution, wallet},
 };
 use strongroom_domain::{
-    Bytes, Command, Refusal, Rule,
+    Bytes, Command, Digest, Refusal, Rule,
     charter::Role,
     proposal::ReleaseSigner,
     protocol::{Order, Reply},
-    signer::{Quarantined, Visited},
+    signer::{Quarantined, Running, Visited},
     statement,
     wallet::Tier,
 };
@@ -30,6 +30,7 @@ fn visited(book: &Book, number: u32) -> Visited {
         at: book.now,
         custodians: [CAT, DAN].into(),
         seal: label("004417"),
+        running: Running { program: Digest([1; 32]), hsm: None },
         answers: vec![(order, Reply::Refused(refusal))],
         signature: Bytes::default(),
     })

@@ -1,8 +1,11 @@
-//! The charter as it was founded.
+//! The charter as it was founded, and the programs that signers may run now.
 
-use crate::{Column, Report};
+use crate::{Column, FoldError, LoggedEvent, Report, Rows};
 use serde_json::json;
-use strongroom_domain::{Event, charter::CharterEvent};
+use strongroom_domain::{
+    Event,
+    charter::{CharterEvent, PeopleChange},
+};
 
 pub static CHARTER: Report = Report {
     name: "charter",
@@ -24,11 +27,26 @@ pub static CHARTER: Report = Report {
             r#"{"name":"example-bank"}"#,
             "People with their roles and public keys, signers, quorums, and the first policy.",
         ),
+        Column::json(
+            "programs",
+            r#"{"9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08":"1.0.0"}"#,
+            "The SHA-256 and name of each program that signers may run now. While there is none, \
+             they may run any.",
+        ),
     ],
-    fold: |rows, happened| {
-        let Event::Charter(CharterEvent::Founded(founded)) = happened.event else { return Ok(()) };
-        rows.insert(json!({
-            "genesis": happened.head.leaf, "founded_at": happened.time, "charter": founded.charter,
-        }))
-    },
+    fold,
 };
+
+fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
+    if let Event::Charter(CharterEvent::PeopleChanged(changed)) = happened.event
+        && let PeopleChange::ChangePrograms { programs } = &changed.change
+    {
+        // The table has one row, whose key this event doesn't name.
+        rows.db().execute("UPDATE charter SET programs = ?", [json!(programs).to_string()])?;
+    }
+    let Event::Charter(CharterEvent::Founded(founded)) = happened.event else { return Ok(()) };
+    rows.insert(json!({
+        "genesis": happened.head.leaf, "founded_at": happened.time, "charter": founded.charter,
+        "programs": {},
+    }))
+}

@@ -1,12 +1,12 @@
-//! Signers, and whether the server could last reach them.
+//! Signers, what they run, and whether the server could last reach them.
 
 use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Event, Stream,
+    Event, SignerId, Stream,
     charter::{CharterEvent, SignerChange},
     labels::{LabelChanged, LabelEvent, Labelled},
-    signer::SignerEvent as E,
+    signer::{Running, SignerEvent as E},
 };
 
 pub static SIGNERS: Report = Report {
@@ -25,20 +25,12 @@ pub static SIGNERS: Report = Report {
         Column::text(
             "identity_key",
             "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",
-            "The public key by which other signers know this one, in hex (Ed25519).",
+            "The public key by which the server and other signers know this one, in hex (Ed25519).",
         ),
-        Column::text(
-            "tls_certificate_sha256",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-            "The hash of the certificate with which the server recognises the signer. An offline \
-             signer has none.",
-        )
-        .optional(),
         Column::boolean(
             "offline",
             "Whether the signer has no network, so that custodians carry the log to it.",
-        )
-        .computed("signers.tls_certificate_sha256 IS NULL"),
+        ),
         Column::one_of(
             "state",
             &["enrolled", "active", "unreachable"],
@@ -55,6 +47,37 @@ pub static SIGNERS: Report = Report {
         Column::text("quarantined_reason", "The machine was stolen.", "Why it was quarantined.")
             .optional(),
         Column::boolean("retired", "Whether a quorum retired the signer."),
+        Column::text(
+            "program",
+            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
+            "The SHA-256 of the program that the signer last said it runs.",
+        )
+        .optional(),
+        Column::text(
+            "program_name",
+            "1.0.0",
+            "The name under which a quorum admitted the program.",
+        )
+        .optional()
+        .computed(
+            "SELECT listed.value FROM charter, json_each(charter.programs) AS listed
+                 WHERE listed.key = signers.program",
+        ),
+        Column::boolean(
+            "admitted",
+            "Whether the charter lists the signer's program, or lists none. Otherwise the signer \
+             gets no new work.",
+        )
+        .computed(
+            "SELECT count(*) = 0 OR total(listed.key = signers.program) > 0
+             FROM charter, json_each(charter.programs) AS listed",
+        ),
+        Column::text(
+            "hsm",
+            "SoftHSM project SoftHSM v2 firmware 2.6",
+            "The maker, model and firmware of the signer's HSM, as the signer last said.",
+        )
+        .optional(),
         Column::ids("keys", "The keys of which the signer has a share, or all.").computed(
             "SELECT json_group_array(key ORDER BY row) FROM keys
              WHERE state IN ('unproven', 'active', 'quarantined') AND EXISTS
@@ -96,16 +119,25 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     match event {
         E::Enrolled(enrolled) => rows.insert(json!({
+            "program": enrolled.running.as_ref().map(|running| running.program),
+            "hsm": enrolled.running.as_ref().and_then(|running| running.hsm.as_ref()),
             "signer": id, "identity_key": enrolled.identity_key,
-            "tls_certificate_sha256": enrolled.tls_certificate_sha256, "state": "enrolled",
+            "offline": enrolled.offline, "state": "enrolled",
             "retired": false, "changed_at": happened.time,
         })),
-        E::Reached(_) => set_state("active", Value::Null),
+        E::Reached(reached) => {
+            set_running(rows, id, &reached.report.running)?;
+            set_state("active", Value::Null)
+        }
         E::Lost(lost) => set_state("unreachable", json!(lost.reason)),
         E::Quarantined(quarantined) => {
             quarantine(json!(quarantined.person), json!(quarantined.reason))
         }
         E::Released(_) => quarantine(Value::Null, Value::Null),
-        E::Visited(_) => Ok(()),
+        E::Visited(visited) => set_running(rows, id, &visited.running),
     }
+}
+
+fn set_running(rows: &Rows<'_>, signer: SignerId, running: &Running) -> Result<(), FoldError> {
+    rows.update(&[&signer], json!({ "program": running.program, "hsm": running.hsm }))
 }

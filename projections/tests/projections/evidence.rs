@@ -2,11 +2,11 @@
 
 use crate::{
     questions::{open_epoch, request},
-    world::{OFFICER, World, read, transfer},
+    world::{LTC, OFFICER, World, read, transfer},
 };
 use serde_json::Value;
 use std::{fs, path::Path};
-use strongroom_domain::{Command, Position, reserves::Aborted};
+use strongroom_domain::{Command, Digest, Position, reserves::Aborted, signer::Running};
 use strongroom_projections::evidence::{
     Clause, Control, Evidence, EvidenceReport, Period, parse_moment, read_controls,
 };
@@ -161,4 +161,27 @@ fn a_wrong_control_is_named_with_what_is_wrong() {
         fs::remove_file(file).unwrap();
     }
     assert_eq!(read_controls(folder.path()).1.len(), 1, "an empty folder is a wrong one");
+}
+
+#[tokio::test]
+async fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
+    const ID: &str = "keys-are-in-validated-modules";
+    let (mut world, ..) = request().await;
+    // Signer 4 has Ethereum's key in its HSM. Signer 1 has an HSM too, but its share is in software.
+    for signer in [1, 4] {
+        let hsm = Some("Maker Model 7.8".to_owned().try_into().unwrap());
+        let running = Running { program: Digest::of(b"a program"), hsm };
+        world.report_program(signer, running, None).await;
+    }
+    let evidence = evidence(&world, "2026-11-22", "2026-11-23").await;
+    let exceptions_with = |certificates: &str| -> Vec<String> {
+        let mut control = controls().into_iter().find(|control| control.id == ID).unwrap();
+        control.exceptions = control.exceptions.replace("(NULL, NULL)", certificates);
+        let mut report = evidence.report(vec![control], None, None).unwrap();
+        let exceptions = report.controls.remove(0).exceptions_found;
+        exceptions.into_iter().map(|exception| exception.subject).collect()
+    };
+    assert_eq!(exceptions_with("(NULL, NULL)").len(), 2);
+    assert_eq!(exceptions_with("('Maker Model 7.7', '1234')").len(), 2);
+    assert_eq!(exceptions_with("('Maker Model 7.8', '1234')"), [LTC.key().to_string()]);
 }

@@ -137,7 +137,7 @@ async fn reorganise(world: &mut World, side: Side, n: u8) -> Result<(), Refusal>
 async fn signers(world: &mut World, n: u8) -> Result<(), Refusal> {
     let id = signer(1 + n % 4);
     let reason = "connection refused".to_owned();
-    world.act(Command::ReachSigner { signer: id }).await?;
+    world.act(world.reach(id)).await?;
     world.act(Command::LoseSigner { signer: id, reason }).await
 }
 

@@ -11,6 +11,7 @@ mod evidence;
 mod follow;
 mod golden;
 mod histories;
+mod programs;
 mod questions;
 mod statements;
 mod world;

@@ -4,6 +4,8 @@
 pub(crate) mod as_of;
 pub(crate) mod compare;
 pub(crate) mod diff;
+#[cfg(feature = "enclaves")]
+pub(crate) mod enclaves;
 pub(crate) mod explain;
 pub(crate) mod export;
 pub(crate) mod lists;

@@ -11,6 +11,7 @@ mod book;
 #[path = "../../../tests/src/postgres.rs"]
 mod cluster;
 mod comparing;
+mod enclaves;
 mod explaining;
 mod exporting;
 mod forging;

@@ -9,17 +9,13 @@ use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring,
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer, pem::PemObject as _},
-    version::TLS13,
-};
+use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::Digest;
-use strongroom_domain::charter::{self, Enrolment, LogPin};
+use strongroom_domain::charter::{self, Enrolment, LogPin, TlsPublicKey};
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;
 use strongroom_signer::order::{Signer, SignerParts};
+use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting};
 
 use super::forge::clock;
 
@@ -27,10 +23,9 @@ use super::forge::clock;
 const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-signer");
 const POLL: Duration = Duration::from_millis(10);
 
-/// The certificate that signers accept, and its key.
+/// The key that signers accept.
 pub(crate) struct Coordinator {
-    certificate: rcgen::Certificate,
-    key: rcgen::KeyPair,
+    key: TlsKey,
 }
 
 /// An initialised signer, running or not.
@@ -45,9 +40,7 @@ pub(crate) struct Link(StreamOwned<ClientConnection, TcpStream>);
 
 impl Coordinator {
     pub(crate) fn new() -> Self {
-        let key = rcgen::KeyPair::generate().unwrap();
-        let parameters = rcgen::CertificateParams::new(vec!["coordinator".to_owned()]).unwrap();
-        Self { certificate: parameters.self_signed(&key).unwrap(), key }
+        Self { key: TlsKey::from_seed(&rand::random()) }
     }
 }
 
@@ -96,15 +89,15 @@ impl Process {
             identity_key: self.enrolled("identity_key").parse().unwrap(),
             sealing_key: self.enrolled("sealing_key").parse().unwrap(),
             link: charter::Link::Connected {
-                tls_certificate_sha256: self.enrolled("tls_certificate_sha256").parse().unwrap(),
                 witness_key: self.enrolled("witness_key").parse().unwrap(),
             },
             label: None,
+            running: None,
         }
     }
 
     pub(crate) fn pin(&self, genesis: Digest, coordinator: &Coordinator) {
-        let pin = LogPin { genesis, server: Digest::of(coordinator.certificate.der()) };
+        let pin = LogPin { genesis, server: TlsPublicKey(coordinator.key.public_key()) };
         run(&self.folder, &["pin", &pin.to_string()]);
     }
 
@@ -127,19 +120,9 @@ impl Process {
             std::thread::sleep(POLL);
         };
         socket.set_nodelay(true).unwrap();
-        let mut roots = RootCertStore::empty();
-        let certificate = self.enrolled("tls_certificate");
-        roots.add(CertificateDer::from_pem_slice(certificate.as_bytes()).unwrap()).unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(&[&TLS13])
-            .unwrap()
-            .with_root_certificates(roots)
-            .with_client_auth_cert(
-                vec![coordinator.certificate.der().clone()],
-                PrivatePkcs8KeyDer::from(coordinator.key.serialize_der()).into(),
-            )
-            .unwrap();
-        let name = "strongroom-signer".try_into().unwrap();
+        let identity_key = self.enrolment().identity_key.array().unwrap();
+        let config = connecting(&coordinator.key, identity_key).unwrap();
+        let name = TLS_NAME.try_into().unwrap();
         let tls = ClientConnection::new(Arc::new(config), name).unwrap();
         Link(StreamOwned::new(tls, socket))
     }

@@ -10,7 +10,7 @@ use std::{
 use clap::Args;
 use rand::{RngCore, rngs::OsRng};
 use serde_json::json;
-use strongroom_domain::{Digest, charter::LogPin};
+use strongroom_domain::charter::{LogPin, TlsPublicKey};
 use strongroom_secrets::{Existing, make_private_folder, write_durably};
 use strongroom_signer::{
     identity::{ENROLMENT_FILE, Identity, check_name},
@@ -43,11 +43,11 @@ pub(crate) struct PinArguments {
     /// server
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
     pin: Option<LogPin>,
-    /// Accept the server's new certificate, by its SHA-256. Older ones count until the server has
+    /// Accept the server's new key for TLS. Older ones count until the server has
     /// connected with this one. Works while the signer runs
-    #[arg(long, value_name = "HASH")]
-    server: Option<Digest>,
-    /// Refuse the older certificates at once, also on open connections
+    #[arg(long, value_name = "KEY")]
+    server: Option<TlsPublicKey>,
+    /// Refuse the older keys at once, also on open connections
     #[arg(long, requires = "server")]
     only: bool,
     #[command(flatten)]
@@ -135,6 +135,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
         write_durably(&passphrase_file, passphrase.as_bytes(), Existing::Keep)?;
     }
     give_to_owner_of(&data, &passphrase_file)?;
+    // TOML has the quotes and escapes of JSON, so a signer needs no library that writes it.
     let text = format!(
         "# The server connects to this address. Let no other machine reach it.\n\
          listen = \"0.0.0.0:{port}\"\n\
@@ -143,8 +144,8 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
          # them apart in backups. docs/operate/at-rest.md shows how to use an HSM or Vault instead.\n\
          [sealing]\n\
          passphrase_file = {}\n",
-        toml::Value::try_from(&data)?,
-        toml::Value::try_from(&passphrase_file)?,
+        serde_json::to_string(&data)?,
+        serde_json::to_string(&passphrase_file)?,
     );
     write_durably(&path, text.as_bytes(), Existing::Keep)?;
     Ok(fs::set_permissions(&path, Permissions::from_mode(0o644))?)
@@ -167,19 +168,19 @@ pub(crate) fn pin(arguments: &PinArguments) -> Result<(), Failure> {
     }
     match (arguments.pin, arguments.server) {
         (Some(pin), _) => pin_log(&data, pin),
-        (None, Some(certificate)) => pin_server(&data, certificate, arguments.only),
+        (None, Some(key)) => pin_server(&data, key, arguments.only),
         (None, None) => Err("add the pin, or --server".into()),
     }
 }
 
-/// A log is pinned only once. So an old pin can't bring back a certificate that was shut out.
+/// A log is pinned only once. So an old pin can't bring back a key that was shut out.
 fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
     let genesis_file = data.join(GENESIS_FILE);
     if genesis_file.try_exists()? {
         let genesis = pinned_genesis(data)?;
         let reason = format!(
-            "this signer already follows the log {genesis}. For a new certificate of its server, \
-             use `pin --server HASH`"
+            "this signer already follows the log {genesis}. For a new key of its server, \
+             use `pin --server KEY`"
         );
         return Err(reason.into());
     }
@@ -191,16 +192,16 @@ fn pin_log(data: &Path, pin: LogPin) -> Result<(), Failure> {
     Ok(())
 }
 
-fn pin_server(data: &Path, certificate: Digest, is_only: bool) -> Result<(), Failure> {
+fn pin_server(data: &Path, key: TlsPublicKey, is_only: bool) -> Result<(), Failure> {
     pinned_genesis(data)?;
     let servers = PinnedServers::new(data);
     if is_only {
-        servers.replace(certificate)?;
+        servers.replace(key)?;
     } else {
-        servers.add(certificate)?;
+        servers.add(key)?;
     }
-    for hash in servers.read()? {
-        writeln!(stdout(), "accepts the server's certificate {hash}")?;
+    for pinned in servers.read()? {
+        writeln!(stdout(), "accepts the server's key {pinned}")?;
     }
     Ok(())
 }

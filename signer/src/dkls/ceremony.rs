@@ -41,7 +41,7 @@ use super::{
     DklsShare,
     abort::{cheater, explain},
     change::{Repair, StartingShare},
-    openings::openings,
+    openings::{commitments, openings},
     public::{Place, index, parameters},
     wire::{
         ChainCodeOpening, Commitments, Contribution, JoinerData, Openings, Round1Message,
@@ -223,6 +223,10 @@ impl DklsCeremony {
             let data = std::mem::replace(&mut decoded.joiner_data, JoinerData::Nothing);
             joiner_data.insert(*sender, data);
         }
+        // A holder that sends last can cancel the others' fragments, so that a share stays the same.
+        if fragments.iter().copied().sum::<Scalar>() == Scalar::ZERO {
+            return Err(RoundError::Failed("the fragments cancel each other out".to_owned()));
+        }
         // A joining or restored participant gets its share now, and becomes a `Holder`, so later rounds
         // refuse the other two. `New` is only a placeholder during this statement.
         self.starting_share = std::mem::replace(&mut self.starting_share, StartingShare::New)
@@ -269,14 +273,7 @@ impl DklsCeremony {
         mut kept: Committed,
         received: &Received<'_>,
     ) -> Result<RoundOutcome, RoundError> {
-        let mut commitments = ByParticipant::new();
-        for (sender, bytes) in received.broadcasts {
-            let committed: Commitments = decode(bytes, *sender)?;
-            if committed.chain.is_some() != kept.chain.is_some() {
-                return Err(RoundError::Malformed(*sender));
-            }
-            commitments.insert(*sender, committed);
-        }
+        let commitments = commitments(received, kept.chain.is_some())?;
         // Kept until round 3, in which each sender must open what it committed to here.
         let mut seed_commitments = Vec::with_capacity(received.private_messages.len());
         for (sender, message) in received.private_messages {

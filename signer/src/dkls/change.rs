@@ -109,7 +109,7 @@ impl StartingShare {
                     joiner_data.iter().find(|(_, data)| !matches!(data, JoinerData::Nothing));
                 return match unexpected {
                     None => Ok(self),
-                    Some((sender, _)) => Err(RoundError::Malformed(*sender)),
+                    Some((sender, _)) => Err(other_plan(*sender)),
                 };
             }
         };
@@ -118,20 +118,20 @@ impl StartingShare {
             match data {
                 JoinerData::Term(term) => drop(terms.insert(sender, term)),
                 JoinerData::Nothing => {}
-                JoinerData::Common(_) => return Err(RoundError::Malformed(sender)),
+                JoinerData::Common(_) => return Err(other_plan(sender)),
             }
         }
         // The sum is only right with one term from each helper, made for this participant.
         for (sender, term) in &terms {
             if term.helper != index(*sender)? || term.target != index(me)? {
-                return Err(RoundError::Malformed(*sender));
+                return Err(other_plan(*sender));
             }
         }
         if let Some(stranger) = terms.keys().find(|sender| !helpers.contains(sender)) {
-            return Err(RoundError::Malformed(*stranger));
+            return Err(other_plan(*stranger));
         }
         if let Some(silent) = helpers.iter().find(|helper| !terms.contains_key(helper)) {
-            return Err(RoundError::Malformed(*silent));
+            return Err(other_plan(*silent));
         }
         let terms: Vec<_> = terms.into_values().collect();
         let party = repair_assemble(public.package(), index(me)?, &terms, |_| String::new())
@@ -187,6 +187,14 @@ impl Repair {
     }
 }
 
+/// Names no culprit. A message of round 1 can be from before a resumption of the log, when the same
+/// epoch had another joining participant or other helpers.
+fn other_plan(sender: u16) -> RoundError {
+    RoundError::Failed(format!(
+        "participant {sender} has another plan of who joins and who helps: retry the change"
+    ))
+}
+
 /// Adds or removes holders at the end, because the protocol numbers them without gaps.
 fn resized(public: &DklsPublic, place: Place) -> Result<DklsPublic, RoundError> {
     if public.threshold() != place.threshold {
@@ -204,7 +212,7 @@ fn add_common(
 ) -> Result<StartingShare, RoundError> {
     let mut agreed: Option<Common> = None;
     for (sender, data) in joiner_data {
-        let JoinerData::Common(common) = data else { return Err(RoundError::Malformed(sender)) };
+        let JoinerData::Common(common) = data else { return Err(other_plan(sender)) };
         if agreed.as_ref().is_some_and(|agreed| *agreed != common) {
             let reason = "the holders sent different data of the same epoch".to_owned();
             return Err(RoundError::Failed(reason));

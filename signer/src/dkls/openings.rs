@@ -24,6 +24,27 @@ pub(super) struct AllOpenings {
     pub(super) chain: BTreeMap<PartyIndex, BroadcastDerivationPhase3to4>,
 }
 
+/// Decodes the broadcasts of round 2. Only those for a new key commit to a part of the chain code.
+pub(super) fn commitments(
+    received: &Received<'_>,
+    is_new_key: bool,
+) -> Result<ByParticipant<Commitments>, RoundError> {
+    let mut commitments = ByParticipant::<Commitments>::new();
+    for (sender, bytes) in received.broadcasts {
+        let committed: Commitments = decode(bytes, *sender)?;
+        if committed.chain.is_some() != is_new_key {
+            return Err(RoundError::Malformed(*sender));
+        }
+        // The library's proofs don't name their author, so a holder could copy one for a share that
+        // it doesn't know. Nobody can tell which of the two is the copy.
+        if commitments.values().any(|other| other.proof == committed.proof) {
+            return Err(RoundError::Failed("two holders committed to the same proof".to_owned()));
+        }
+        commitments.insert(*sender, committed);
+    }
+    Ok(commitments)
+}
+
 /// Fails if a holder opens a part of the chain code without a commitment, or the other way round.
 pub(super) fn openings(
     commitments: &ByParticipant<Commitments>,

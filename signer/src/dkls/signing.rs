@@ -122,8 +122,12 @@ impl Signing {
                 let parties = parties(message);
                 parties.sender == from && parties.receiver == to
             };
+            // An honest sender may have read other inputs or numbers in a log that was given up. No
+            // secret was used yet, so it needs no ban.
             if messages.len() != by_input.len() || !messages.iter().all(addressed) {
-                return Err(RoundError::Malformed(*sender));
+                let reason =
+                    format!("participant {sender} signs other inputs or with other holders");
+                return Err(RoundError::Failed(reason));
             }
             for (input, message) in by_input.iter_mut().zip(messages) {
                 input.push(message);

@@ -4,13 +4,14 @@
 //! The `wire` has the messages of a round, which a test can change before they are delivered.
 //! `wire.forge` changes a private one, and `honest` changes nothing.
 
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 
 use dkls23_secp256k1::{
     Party, PublicKeyPackage,
     protocols::signing::{TransmitPhase1to2, TransmitPhase2to3},
+    utilities::{oracle_tags::ALL_TAGS, proofs::DLogProof},
 };
-use k256_of_dkls23::Secp256k1;
+use k256_of_dkls23::{Scalar, Secp256k1};
 use proptest::prelude::*;
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_chains::threshold::MAX_ECDSA_HASHES;
@@ -18,12 +19,17 @@ use strongroom_secrets::Secret;
 use strongroom_signer_connection::MAX_BODY;
 
 use super::{
-    Dkls23, DklsPublic,
-    wire::{Commitments, Openings, Round1Message, Round3Message, SeedCommitment, decode, encode},
+    Dkls23, DklsPublic, DklsShare,
+    wire::{
+        Commitments, Common, JoinerData, Openings, Round1Message, Round3Message, SeedCommitment,
+        decode, encode,
+    },
 };
 use crate::threshold::{
-    ByParticipant, Received, RoundError, SigningPayload,
-    harness::{Change, change, generate, honest, session, sign, successes, two_of_three},
+    ByParticipant, Received, RoundError, SigningPayload, SigningSession,
+    harness::{
+        Change, Shares, Wire, change, generate, honest, run, session, sign, successes, two_of_three,
+    },
 };
 
 fn payload() -> SigningPayload {
@@ -124,13 +130,194 @@ fn a_restored_signer_needs_the_same_setup_data_from_all_holders() {
     // A participant that needs its setup data restored must get it from everybody.
     let ended = change(&Dkls23, 2, &old, &restored, |round, wire| {
         if round == 1 {
-            wire.forge(2, 1, |bytes| {
-                bytes.truncate(33);
-                bytes[32] = 0;
+            cheat(wire, |message: &mut Round1Message| message.joiner_data = JoinerData::Nothing);
+        }
+    });
+    let error = ended[&1].as_ref().err().unwrap();
+    assert!(error.to_string().contains("participant 2 has another plan"), "{error}");
+}
+
+/// In the first run, holder 1 was restored. After a resumption, the same epoch is only a refresh.
+#[test]
+fn a_first_message_of_another_plan_blames_nobody() {
+    let old = two_of_three(&Dkls23);
+    let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
+        if round == 1 {
+            let common = Common { session_id: vec![1; 32], chain_code: [2; 32] };
+            cheat(wire, |message: &mut Round1Message| {
+                message.joiner_data = JoinerData::Common(common);
             });
         }
     });
-    assert!(matches!(ended[&1], Err(RoundError::Malformed(2))));
+    let error = ended[&1].as_ref().err().unwrap();
+    assert!(error.to_string().contains("participant 2 has another plan"), "{error}");
+    assert_eq!(error.culprit(), None);
+}
+
+fn read<T: Serialize + DeserializeOwned>(wire: &Wire, sender: u16, receiver: u16) -> T {
+    decode(wire.private_messages[&receiver][&sender].expose(), sender).unwrap()
+}
+
+/// Lets holder 2 change the values in its private message to holder 1.
+fn cheat<T: Serialize + DeserializeOwned>(wire: &mut Wire, alter: impl FnOnce(&mut T)) {
+    let mut message: T = read(wire, 2, 1);
+    alter(&mut message);
+    wire.forge(2, 1, |bytes| *bytes = encode(&message).unwrap());
+}
+
+/// With as many holders as the threshold, any fragments lie on one polynomial. So only its value at
+/// 0 shows the fault.
+#[test]
+fn a_refresh_cannot_change_the_key() {
+    let old = two_of_three(&Dkls23);
+    let ended = change(&Dkls23, 2, &old, &Change::refresh([1, 2]), |round, wire| {
+        if round == 1 {
+            cheat(wire, |message: &mut Round1Message| message.fragment += Scalar::ONE);
+        }
+    });
+    assert!(ended.values().all(|end| matches!(end, Err(RoundError::Failed(_)))));
+}
+
+#[test]
+fn a_refresh_cannot_leave_a_share_as_it_was() {
+    let old = two_of_three(&Dkls23);
+    let ended = change(&Dkls23, 2, &old, &Change::refresh(1..=3), |round, wire| {
+        if round == 1 {
+            // Each polynomial is a line through 0, so holder 2 can halve its points to get those of
+            // holder 1.
+            let fragment = |sender| read::<Round1Message>(wire, sender, 2).fragment;
+            let sum = (fragment(1) + fragment(3)) * Scalar::from(2_u64).invert().unwrap();
+            cheat(wire, |message: &mut Round1Message| message.fragment = -sum);
+        }
+    });
+    let error = ended[&1].as_ref().err().unwrap();
+    assert_eq!(*error, RoundError::Failed("the fragments cancel each other out".to_owned()));
+}
+
+#[test]
+fn a_copied_proof_ends_the_ceremony() {
+    let ended = generate(&Dkls23, 2, 2, |round, wire| {
+        if round == 2 {
+            let copy = wire.broadcasts[&1].clone();
+            wire.broadcasts.insert(2, copy);
+        }
+    });
+    let error = ended[&1].as_ref().err().unwrap();
+    assert_eq!(*error, RoundError::Failed("two holders committed to the same proof".to_owned()));
+}
+
+#[test]
+fn a_proof_of_the_wrong_size_is_refused_without_a_panic() {
+    let proof = DLogProof::<Secp256k1>::prove(&Scalar::from(7_u64), b"session").unwrap();
+    assert!(DLogProof::verify(&proof, b"session"));
+    for length in [0, 1, proof.proofs.len() - 1] {
+        let mut short = proof.clone();
+        short.proofs.truncate(length);
+        assert!(!DLogProof::verify(&short, b"session"));
+        short.rand_commitments.truncate(length);
+        assert!(!DLogProof::verify(&short, b"session"));
+    }
+    // The library subtracts a challenge's length from 32.
+    for length in [0, 33] {
+        let mut part = proof.proofs[0].clone();
+        part.challenge = vec![1; length];
+        assert!(!part.verify(&proof.point, &proof.rand_commitments[0]));
+    }
+}
+
+#[test]
+fn a_holder_that_leaves_out_its_proofs_is_named() {
+    let ended = generate(&Dkls23, 2, 2, |round, wire| {
+        if round == 3 {
+            cheat(wire, |message: &mut Round3Message| message.multiplication.enc_proofs.clear());
+        }
+    });
+    assert!(matches!(ended[&1], Err(RoundError::Culprit { culprit: 2, .. })));
+}
+
+/// Holder 2 returns the set-up of holder 1 as its own.
+#[test]
+fn a_pairs_set_up_is_valid_in_one_direction_only() {
+    let ended = generate(&Dkls23, 2, 2, |round, wire| {
+        if round == 3 {
+            let mut reflected = read::<Round3Message>(wire, 1, 2).multiplication.clone();
+            reflected.parties = reflected.parties.reverse();
+            cheat(wire, |message: &mut Round3Message| message.multiplication = reflected);
+        }
+    });
+    assert!(matches!(ended[&1], Err(RoundError::Culprit { culprit: 2, .. })));
+}
+
+/// Checks that both signers stop and that neither blames the other, if each has its own session.
+#[track_caller]
+fn fails_without_blame(shares: &Shares, first: &SigningSession, second: &SigningSession) {
+    let first_start = shares[&1].start_signing(first).unwrap();
+    let second_start = shares[&2].start_signing(second).unwrap();
+    let (ended, _) = run([(1, first_start), (2, second_start)].into(), honest);
+    for signer in [1, 2] {
+        assert!(matches!(ended[&signer], Err(RoundError::Failed(_))), "signer {signer}");
+    }
+}
+
+#[test]
+fn signers_that_see_different_sessions_blame_nobody() {
+    let shares = two_of_three(&Dkls23);
+    let other_hash = SigningPayload { path: None, message: vec![8; 32] };
+    for other in [
+        session(&[1, 2], 2, &[payload()]),
+        session(&[1, 2], 1, &[other_hash]),
+        session(&[1, 2], 1, &[payload(), payload()]),
+    ] {
+        fails_without_blame(&shares, &session(&[1, 2], 1, &[payload()]), &other);
+    }
+}
+
+/// Signs after holder 1 has got another result of the ceremony than holder 2.
+#[track_caller]
+fn fails_after_disagreement(alter: impl FnOnce(&mut Party)) {
+    let mut shares = two_of_three(&Dkls23);
+    let stored = shares[&1].to_bytes().unwrap();
+    let (mut party, package) = decode::<(Party, PublicKeyPackage)>(stored.expose(), 1).unwrap();
+    alter(&mut party);
+    shares.insert(1, Arc::new(DklsShare::new(party, package).unwrap()));
+    let session = session(&[1, 2], 1, &[payload()]);
+    fails_without_blame(&shares, &session, &session);
+}
+
+#[test]
+fn holders_with_different_chain_codes_blame_nobody() {
+    fails_after_disagreement(|party| party.derivation_data.chain_code[0] ^= 1);
+}
+
+#[test]
+fn a_signing_session_is_bound_to_the_ceremony_of_its_shares() {
+    fails_after_disagreement(|party| party.session_id[0] ^= 1);
+}
+
+/// A restarted signer has forgotten the ids of its sessions, so the server can use one again.
+#[test]
+fn a_replay_under_the_same_session_id_blames_nobody() {
+    let shares = two_of_three(&Dkls23);
+    let session = session(&[1, 2], 1, &[payload()]);
+    let mut recorded = Vec::new();
+    assert!(sign(&shares, &session, |_, wire| recorded.push(wire.copy())).is_ok());
+    for replayed in [1, 2] {
+        let ended = sign(&shares, &session, |round, wire| {
+            if round == replayed {
+                *wire = recorded[round - 1].copy();
+            }
+        });
+        let errors = ended.err().unwrap();
+        assert!(errors.values().all(|error| matches!(error, RoundError::Failed(_))), "{errors:?}");
+    }
+}
+
+#[test]
+fn each_hash_of_the_library_has_its_own_versioned_tag() {
+    for (position, tag) in ALL_TAGS.iter().enumerate() {
+        assert!(!ALL_TAGS[..position].contains(tag));
+        assert!(matches!(tag, [.., b'/', b'v', b'1'..=b'9']), "{tag:?}");
+    }
 }
 
 /// Real messages of one ceremony and one signing session, as a start for fuzzing.
@@ -198,8 +385,8 @@ fn real_messages_decode() {
     assert!(decode::<Vec<TransmitPhase1to2>>(&samples.signing[0], 1).is_ok());
     assert!(decode::<Vec<TransmitPhase2to3<Secp256k1>>>(&samples.signing[1], 1).is_ok());
     assert!(decode::<(Party, PublicKeyPackage)>(&samples.share, 1).is_ok());
-    let read = DklsPublic::from_bytes(&samples.public).unwrap();
-    assert_eq!((read.threshold(), read.holders()), (2, 2));
+    let public = DklsPublic::from_bytes(&samples.public).unwrap();
+    assert_eq!((public.threshold(), public.holders()), (2, 2));
     assert!(DklsPublic::from_bytes(&[samples.public.as_slice(), &[0]].concat()).is_err());
 }
 
@@ -239,7 +426,7 @@ proptest! {
         round in 1_usize..=2, place in any::<prop::sample::Index>(), flip in 1_u8..,
     ) {
         let samples = samples();
-        let share = super::DklsShare::from_bytes(&Secret::new(samples.share.clone())).unwrap();
+        let share = DklsShare::from_bytes(&Secret::new(samples.share.clone())).unwrap();
         let session = session(&[1, 2], 2, &[payload()]);
         let (waiting, _) = crate::threshold::KeyShare::start_signing(&share, &session).unwrap();
         let mut bytes = samples.signing[round - 1].clone();

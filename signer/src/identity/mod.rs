@@ -1,5 +1,5 @@
-//! A signer's identity: its keys for signing statements, encrypting messages, cosigning
-//! checkpoints, and TLS. All secrets are stored encrypted.
+//! A signer's identity: its keys for signing statements and TLS handshakes, encrypting messages,
+//! and cosigning checkpoints. All secrets are stored encrypted.
 
 use std::{
     path::{Path, PathBuf},
@@ -8,24 +8,24 @@ use std::{
 
 use ed25519_dalek::{Signer, SigningKey};
 use rand::rngs::OsRng;
-use rcgen::{CertificateParams, DistinguishedName, DnType, KeyPair};
-use rustls::{
-    ServerConfig,
-    pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer},
-};
+use rustls::ServerConfig;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
-use strongroom_domain::charter;
+use strongroom_domain::{
+    charter::{self, TlsPublicKey},
+    signer::Running,
+};
 use strongroom_ledger::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
     DurableFileError, Existing, KeySource, SealError, Sealer, Secret, SecretText,
     hd::{Curve, ExtendedKey, HARDENED, Words},
     write_durably,
 };
-use strongroom_signer_connection::{TLS_NAME, accept_if, listening};
+use strongroom_signer_connection::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
+use crate::program::{OwnProgramError, own_program};
 use crate::sealing::{MessageError, SealingKey};
 
 /// The encrypted file with all secrets of the identity.
@@ -33,7 +33,6 @@ pub(crate) const FILE: &str = "identity.sealed";
 pub(crate) const CONTEXT: &str = "strongroom/signer-identity/v1";
 /// The file with the signer's public data, which people add to the charter.
 pub const ENROLMENT_FILE: &str = "enrolment.json";
-/// The common name of a certificate has room for no more (RFC 5280, appendix A).
 const MAX_NAME: usize = 64;
 /// BIP 39 seeds have 64 bytes.
 const SEED_BYTES: usize = 64;
@@ -45,10 +44,12 @@ pub struct Enrolment {
     pub signer: Uuid,
     /// A name for people.
     pub name: String,
-    /// Ed25519 public key in hexadecimal. Verifies the signer's statements.
+    /// Ed25519 public key in hexadecimal. Verifies the signer's statements and TLS handshakes.
     pub identity_key: String,
     /// X25519 public key in hexadecimal. Other signers encrypt messages to it.
     pub sealing_key: String,
+    /// The program that wrote this. The card's digits don't cover it, so they stay the same after an update.
+    pub running: Option<Running>,
     /// What a signer with a network has. `None` for an offline one.
     #[serde(flatten)]
     pub link: Option<Link>,
@@ -62,20 +63,15 @@ impl Enrolment {
             "id": self.signer,
             "identity_key": self.identity_key,
             "sealing_key": self.sealing_key,
-            "tls_certificate_sha256": link.map(|link| &link.tls_certificate_sha256),
             "witness_key": link.map(|link| &link.witness_key),
         }))?;
         Ok(enrolment.card_digits())
     }
 }
 
-/// How the server recognises a signer, and how others recognise its cosignatures.
+/// The key that only a signer with a network has.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Link {
-    /// The TLS certificate in PEM.
-    pub tls_certificate: String,
-    /// SHA-256 of the certificate's DER in hexadecimal. The server accepts no other certificate.
-    pub tls_certificate_sha256: String,
     /// Ed25519 public key in hexadecimal. Verifies cosignatures of checkpoints.
     pub witness_key: String,
 }
@@ -88,8 +84,6 @@ pub enum IdentityError {
     Seal(#[from] SealError),
     #[error(transparent)]
     Write(#[from] DurableFileError),
-    #[error("can't create the TLS certificate: {0}")]
-    Certificate(#[from] rcgen::Error),
     /// A bug.
     #[error("can't write the enrolment: {0}")]
     Json(#[from] serde_json::Error),
@@ -97,6 +91,8 @@ pub enum IdentityError {
     Malformed { path: PathBuf },
     #[error(transparent)]
     Message(#[from] MessageError),
+    #[error(transparent)]
+    Program(#[from] OwnProgramError),
 }
 
 /// A signer's keys. They are wiped from memory when it is dropped.
@@ -106,9 +102,6 @@ pub struct Identity {
     identity_key: SigningKey,
     sealing: SealingKey,
     witness: SigningKey,
-    /// Empty for an offline signer, like the certificate.
-    tls_key: Secret,
-    certificate: CertificateDer<'static>,
     /// The BIP 39 seed of an offline signer, from which all its keys are derived.
     seed: Option<Secret>,
 }
@@ -131,17 +124,14 @@ impl Identity {
         source: &KeySource,
     ) -> Result<Enrolment, IdentityError> {
         check_name(name)?;
-        let (tls_key, certificate) = certificate(name)?;
         let identity = Self {
             signer: Uuid::now_v7(),
             identity_key: SigningKey::generate(&mut OsRng),
             sealing: SealingKey::generate(),
             witness: SigningKey::generate(&mut OsRng),
-            tls_key,
-            certificate: certificate.der().clone(),
             seed: None,
         };
-        let link = identity.link(certificate.pem());
+        let link = Link { witness_key: hex::encode(identity.witness_key()) };
         identity.store(directory, name, source, Some(link))
     }
 
@@ -173,8 +163,6 @@ impl Identity {
             identity_key,
             sealing: SealingKey::from_bytes(key(1)?.expose()).ok()?,
             witness: SigningKey::from_bytes(key(2)?.expose().first_chunk::<32>()?),
-            tls_key: Secret::new(Vec::new()),
-            certificate: CertificateDer::from(Vec::new()),
             seed: Some(seed),
         })
     }
@@ -187,6 +175,8 @@ impl Identity {
         source: &KeySource,
         link: Option<Link>,
     ) -> Result<Enrolment, IdentityError> {
+        // The signer names its HSM in its first report, because operators may add one after the setup.
+        let running = Some(Running { program: own_program()?, hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), Existing::Keep)?;
@@ -195,6 +185,7 @@ impl Identity {
             name: name.to_owned(),
             identity_key: hex::encode(self.identity_key()),
             sealing_key: hex::encode(self.sealing.public().to_bytes()),
+            running,
             link,
         };
         let mut json = serde_json::to_vec_pretty(&enrolment)?;
@@ -236,7 +227,8 @@ impl Identity {
     }
 
     /// Signs one of the signer's own statements, such as an abstention. Each kind of statement must
-    /// begin with a different text, because the key signs several kinds.
+    /// begin with a different text, because the key signs several kinds. None may begin with a
+    /// space, as the TLS handshakes do that it also signs.
     pub fn sign_statement(&self, statement: &[u8]) -> [u8; 64] {
         self.identity_key.sign(statement).to_bytes()
     }
@@ -256,37 +248,25 @@ impl Identity {
         self.seed.as_ref()
     }
 
-    pub fn certificate(&self) -> &CertificateDer<'static> {
-        &self.certificate
-    }
-
-    /// The signer's TLS configuration. A client can connect only if `is_pinned` holds for the
-    /// SHA-256 of its certificate.
+    /// The signer's TLS configuration. The identity key signs its handshakes. A client can connect
+    /// only if `is_pinned` holds for its key.
     pub fn tls_config(
         &self,
-        is_pinned: impl Fn(strongroom_domain::Digest) -> bool + Send + Sync + 'static,
+        is_pinned: impl Fn(TlsPublicKey) -> bool + Send + Sync + 'static,
     ) -> Result<Arc<ServerConfig>, rustls::Error> {
-        let key: PrivateKeyDer<'static> =
-            PrivatePkcs8KeyDer::from(self.tls_key.expose().to_vec()).into();
-        let accept = accept_if(move |shown| is_pinned(strongroom_domain::Digest::of(shown)));
-        listening(self.certificate.clone(), key, accept)
-    }
-
-    fn link(&self, pem: String) -> Link {
-        Link {
-            tls_certificate: pem,
-            tls_certificate_sha256: hex::encode(Sha256::digest(&self.certificate)),
-            witness_key: hex::encode(self.witness_key()),
+        if self.seed.is_some() {
+            return Err(rustls::Error::General("an offline signer accepts no connection".into()));
         }
+        let key = TlsKey::from_seed(self.identity_key.as_bytes());
+        listening(&key, move |shown| is_pinned(TlsPublicKey(shown)))
     }
 
-    /// Id (16 bytes) ‖ Ed25519 seed (32) ‖ X25519 key (32) ‖ seed of the witness key (32) ‖ length
-    /// of the TLS key (u32, big-endian) ‖ TLS key ‖ certificate. Of an offline signer, only the seed.
+    /// Id (16 bytes) ‖ Ed25519 seed (32) ‖ X25519 key (32) ‖ seed of the witness key (32). Of an
+    /// offline signer, only the seed.
     fn to_secret(&self) -> Secret {
         if let Some(seed) = &self.seed {
             return Secret::new(seed.expose().to_vec());
         }
-        let length = u32::try_from(self.tls_key.len()).unwrap_or(u32::MAX).to_be_bytes();
         let identity_key = zeroize::Zeroizing::new(self.identity_key.to_bytes());
         let witness = zeroize::Zeroizing::new(self.witness.to_bytes());
         Secret::new(
@@ -295,9 +275,6 @@ impl Identity {
                 identity_key.as_slice(),
                 self.sealing.to_secret().expose(),
                 witness.as_slice(),
-                &length,
-                self.tls_key.expose(),
-                &self.certificate,
             ]
             .concat(),
         )
@@ -310,17 +287,12 @@ impl Identity {
         let (signer, rest) = secret.split_first_chunk::<16>()?;
         let (identity_key, rest) = rest.split_first_chunk::<32>()?;
         let (sealing, rest) = rest.split_first_chunk::<32>()?;
-        let (witness, rest) = rest.split_first_chunk::<32>()?;
-        let (length, rest) = rest.split_first_chunk::<4>()?;
-        let length = usize::try_from(u32::from_be_bytes(*length)).ok()?;
-        let (tls_key, certificate) = rest.split_at_checked(length)?;
+        let witness = rest.try_into().ok()?;
         Some(Self {
             signer: Uuid::from_bytes(*signer),
             identity_key: SigningKey::from_bytes(identity_key),
             sealing: SealingKey::from_bytes(sealing).ok()?,
             witness: SigningKey::from_bytes(witness),
-            tls_key: Secret::new(tls_key.to_vec()),
-            certificate: CertificateDer::from(certificate.to_vec()),
             seed: None,
         })
     }
@@ -333,17 +305,6 @@ pub fn check_name(name: &str) -> Result<(), IdentityError> {
         return Err(IdentityError::Name);
     }
     Ok(())
-}
-
-/// Creates a self-signed certificate (ECDSA P-256). Both sides pin the other's certificate, so
-/// there is no certificate authority.
-fn certificate(name: &str) -> Result<(Secret, rcgen::Certificate), rcgen::Error> {
-    let key = KeyPair::generate()?;
-    let mut params = CertificateParams::new(vec![TLS_NAME.to_owned()])?;
-    params.distinguished_name = DistinguishedName::new();
-    params.distinguished_name.push(DnType::CommonName, name);
-    let certificate = params.self_signed(&key)?;
-    Ok((Secret::new(key.serialize_der()), certificate))
 }
 
 #[cfg(test)]

@@ -4,8 +4,6 @@
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use ed25519_dalek::{Signature, VerifyingKey};
-use rustls::pki_types::{CertificateDer, pem::PemObject};
-use sha2::{Digest, Sha256};
 use strongroom_secrets::{Existing, SealError, Secret, hd::Words};
 use tempfile::tempdir;
 
@@ -28,9 +26,7 @@ fn an_identity_opens_with_its_enrolled_keys() {
     assert_eq!(identity.signer(), enrolment.signer);
     assert_eq!(hex::encode(identity.sealing().public().to_bytes()), enrolment.sealing_key);
     let link = enrolment.link.unwrap();
-    let certificate = CertificateDer::from_pem_slice(link.tls_certificate.as_bytes()).unwrap();
-    assert_eq!(&certificate, identity.certificate());
-    assert_eq!(hex::encode(Sha256::digest(&certificate)), link.tls_certificate_sha256);
+    assert_eq!(hex::encode(identity.witness_key()), link.witness_key);
     let key: [u8; 32] = hex::decode(&enrolment.identity_key).unwrap().try_into().unwrap();
     let signature = Signature::from_bytes(&identity.sign_statement(b"a statement"));
     VerifyingKey::from_bytes(&key).unwrap().verify_strict(b"a statement", &signature).unwrap();
@@ -50,7 +46,7 @@ fn an_offline_signer_is_its_seed_words() {
     assert!(identity.tls_config(|_| true).is_err(), "it can never be connected");
     assert_eq!(enrolment.link, None);
     let written = fs::read_to_string(home.path().join("enrolment.json")).unwrap();
-    assert!(!written.contains("tls_certificate") && !written.contains("witness_key"), "{written}");
+    assert!(!written.contains("witness_key"), "{written}");
     assert_eq!(serde_json::from_str::<Enrolment>(&written).unwrap(), enrolment);
 }
 
@@ -79,7 +75,6 @@ fn files_are_private_and_encrypted() {
         identity.identity_key.to_bytes().to_vec(),
         sealing.expose().to_vec(),
         identity.witness.to_bytes().to_vec(),
-        identity.tls_key.expose().to_vec(),
     ];
     for entry in fs::read_dir(&directory).unwrap() {
         let path = entry.unwrap().path();
@@ -103,7 +98,7 @@ fn a_truncated_identity_is_malformed() {
         sealer.seal_file(&file, super::CONTEXT, bytes, Existing::Replace).unwrap();
         Identity::open(home.path(), &passphrase()).err()
     };
-    assert!(matches!(put(&whole.expose()[..115]), Some(IdentityError::Malformed { .. })));
+    assert!(matches!(put(&whole.expose()[..111]), Some(IdentityError::Malformed { .. })));
     assert!(put(whole.expose()).is_none());
 }
 

@@ -8,6 +8,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, KeyId, Refusal, Rule, SignerId,
     protocol::{Reply, Sealed, Work},
@@ -68,6 +69,14 @@ impl CeremonyTask {
         SessionContext { work, session: &NO_SESSION, protocol, holders: &self.holders }
     }
 
+    /// The session that the private messages of a round are encrypted for. After a resumption, the
+    /// log can repeat a ceremony with the same key and epoch. The random broadcasts of round 1 tell
+    /// the two apart, so that an old message can't make its honest sender look like a cheater.
+    fn session(&self, round: u16) -> Bytes {
+        let broadcasts = self.broadcasts(1).filter(|_| round > 1).unwrap_or_default();
+        Bytes(broadcasts.into_values().flat_map(Sha256::digest).collect())
+    }
+
     /// The log's broadcasts of a round, or `None` if some are missing.
     fn broadcasts(&self, round: u16) -> Option<ByParticipant<Vec<u8>>> {
         let sent = self.rounds.get(&round)?;
@@ -126,7 +135,7 @@ impl Signer {
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
         let Some(protocol) = threshold::protocol(plan.protocol) else {
-            let reason = format!("{} keys are not generated in rounds", plan.protocol.name());
+            let reason = format!("this signer has no threshold protocol {}", plan.protocol.name());
             return refuse(Rule::SignerProtocol, reason);
         };
         let task = CeremonyTask {
@@ -149,7 +158,7 @@ impl Signer {
             started.map_err(|error| ceremony_error(&error, &task.context()))
         };
         match self.ceremony_round(&task, round, encrypted, start)? {
-            CeremonyProgress::Sent(reply) => Ok(reply),
+            CeremonyProgress::Sent(reply) => Ok(*reply),
             CeremonyProgress::Share(share) => {
                 self.confirm_key(key, Bytes(share.public_key()), Bytes(share.public_key_package()))
             }
@@ -172,7 +181,10 @@ impl Signer {
         let sent = index.and_then(|index| ceremony.sent.get(index));
         // Other participants may already have the first messages, and new ones wouldn't match them.
         if let Some((message, private_messages)) = sent.cloned() {
-            return Ok(CeremonyProgress::Sent(Reply::Spoke { message, private_messages }));
+            return Ok(CeremonyProgress::Sent(Box::new(Reply::Spoke {
+                message,
+                private_messages,
+            })));
         }
         // The share may be on disk although its confirmation was lost.
         if let Some(share) = self.stored_share(task)? {
@@ -211,12 +223,13 @@ impl Signer {
         };
         match outcome {
             RoundOutcome::Continue(next, Output { broadcast, private_messages }) => {
-                let private_messages =
-                    self.encrypt_messages(&task.context(), round, &private_messages)?;
+                let session = task.session(round);
+                let context = SessionContext { session: &session, ..task.context() };
+                let private_messages = self.encrypt_messages(&context, round, &private_messages)?;
                 let message = Bytes(broadcast);
                 ceremony.round = Some(next);
                 ceremony.sent.push((message.clone(), private_messages.clone()));
-                Ok(CeremonyProgress::Sent(Reply::Spoke { message, private_messages }))
+                Ok(CeremonyProgress::Sent(Box::new(Reply::Spoke { message, private_messages })))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
             RoundOutcome::PartialSignatures(_) => {
@@ -303,7 +316,9 @@ impl Signer {
             let reason = format!("round {round} is not complete in the log");
             return refuse(Rule::SignerLogBehind, reason);
         };
-        let private_messages = self.decrypt_messages(&task.context(), round, encrypted)?;
+        let session = task.session(round);
+        let context = SessionContext { session: &session, ..task.context() };
+        let private_messages = self.decrypt_messages(&context, round, encrypted)?;
         let received = Received { broadcasts: &broadcasts, private_messages: &private_messages };
         match expected.check(&received) {
             Ok(()) => Ok((broadcasts, private_messages)),
@@ -322,17 +337,17 @@ fn from_abandoned_log(epoch: u32) -> OrderError {
     ))
 }
 
-/// Ceremonies have no session, because their key and epoch identify them.
+/// The server names no session for a ceremony, because its key and epoch identify it.
 pub(super) static NO_SESSION: Bytes = Bytes(Vec::new());
 
 pub(super) enum CeremonyProgress {
     /// This signer's messages. Another round follows.
-    Sent(Reply),
+    Sent(Box<Reply>),
     Share(Arc<dyn KeyShare>),
 }
 
-/// Converts an error of a ceremony. All its messages are encrypted or in the log, so a proven
-/// cheater can be named.
+/// Converts an error of a ceremony. All its messages are encrypted or in the log, so a cheater can
+/// be named. But broadcasts aren't signed, and the server could forge one, so nobody is banned.
 pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -> OrderError {
     let refused = |rule| OrderError::Refused(Refusal::new(rule, error.to_string()));
     match error {
@@ -345,6 +360,32 @@ pub(super) fn ceremony_error(error: &RoundError, context: &SessionContext<'_>) -
         | RoundError::Damaged(_) => {
             let culprit = error.culprit().and_then(|number| context.signer(number));
             OrderError::Corrupt(error.to_string(), culprit)
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_domain::{Bytes, KeyId, SignerId, protocol::Work};
+    use uuid::Uuid;
+
+    use super::CeremonyTask;
+    use crate::{dkls::Dkls23, threshold::harness::name};
+
+    #[test]
+    fn a_repeated_ceremony_encrypts_for_another_session() {
+        let signer = SignerId(Uuid::nil());
+        let task = |broadcast: u8| CeremonyTask {
+            work: Work::Change { key: KeyId(Uuid::nil()), epoch: 2 },
+            protocol: &Dkls23,
+            share_name: name(1, 2),
+            holders: [(1, signer)].into(),
+            rounds: [(1, [(signer, Bytes(vec![broadcast]))].into())].into(),
+        };
+        // Round 1 is encrypted before its broadcasts are in the log.
+        assert_eq!(task(1).session(1), Bytes::default());
+        for round in [2, 3] {
+            assert_ne!(task(1).session(round), task(2).session(round));
         }
     }
 }

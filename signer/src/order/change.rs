@@ -69,7 +69,10 @@ impl Signer {
         let own_change = self.approved_change(key, epoch, round)?;
         let Some(protocol) = threshold::protocol(own_change.active.plan.protocol) else {
             let name = own_change.active.plan.protocol.name();
-            return refuse(Rule::SignerProtocol, format!("a {name} key has no shares"));
+            return refuse(
+                Rule::SignerProtocol,
+                format!("this signer has no threshold protocol {name}"),
+            );
         };
         let task = CeremonyTask {
             work: own_change.work(),
@@ -80,7 +83,7 @@ impl Signer {
         };
         let start = || self.start_change(&own_change, &task);
         match self.ceremony_round(&task, round, encrypted, start)? {
-            CeremonyProgress::Sent(reply) => Ok(reply),
+            CeremonyProgress::Sent(reply) => Ok(*reply),
             CeremonyProgress::Share(share) => Ok(self.confirm_epoch(&own_change, &*share)),
         }
     }

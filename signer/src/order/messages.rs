@@ -20,7 +20,7 @@ const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
 /// The session that messages belong to.
 pub(super) struct SessionContext<'a> {
     pub(super) work: Work,
-    /// Empty for ceremonies.
+    /// Chosen by the server for signing. A ceremony has its broadcasts of round 1 here.
     pub(super) session: &'a Bytes,
     pub(super) protocol: Protocol,
     /// The holders of the key, by number.

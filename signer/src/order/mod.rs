@@ -10,6 +10,7 @@ mod messages;
 mod multisig;
 mod old_shares;
 mod proof;
+mod report;
 mod restoring;
 mod signing;
 mod signing_sessions;
@@ -28,7 +29,9 @@ use std::{
 
 use strongroom_domain::{
     Bytes, Refusal, Rule, SignerId, Timestamp,
+    policy::Label,
     protocol::{LogEntry, Order, Reply, Sealed, SignedHead, SignerBroadcast, Work},
+    signer::ProgramReport,
 };
 use strongroom_keystore::pkcs11::{TimedToken, TokenError};
 use strongroom_ledger::TreeHead;
@@ -41,6 +44,7 @@ use crate::{
     identity::Identity,
     journal::JournalError,
     log_copy::LogCopyError,
+    program::{OwnProgramError, own_program},
     resumption,
     shares::ShareError,
     snapshot,
@@ -84,6 +88,10 @@ pub struct Signer {
     sealer: Sealer,
     token: Option<TimedToken>,
     vault: Option<Arc<Vault>>,
+    /// SHA-256 of the running executable.
+    program: strongroom_domain::Digest,
+    /// The last description that the token gave.
+    hsm: Mutex<Option<Label>>,
     follower: RwLock<Follower>,
     consumptions: Consumptions,
     ceremonies: Mutex<ceremony_rounds::Ceremonies>,
@@ -115,6 +123,8 @@ pub enum StartError {
     Copy(#[from] LogCopyError),
     #[error(transparent)]
     Follow(#[from] FollowError),
+    #[error(transparent)]
+    Program(#[from] OwnProgramError),
 }
 
 impl Signer {
@@ -123,6 +133,7 @@ impl Signer {
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, token, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
+        let program = own_program()?;
         let opened_at = clock();
         let consumptions = Consumptions::open(&directory.join("journal"))?;
         let mut consumptions = consumptions.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
@@ -161,6 +172,8 @@ impl Signer {
             sealer,
             token,
             vault,
+            program,
+            hsm: Mutex::default(),
             follower: RwLock::new(follower),
             consumptions,
             ceremonies: Mutex::default(),
@@ -186,7 +199,7 @@ impl Signer {
 
     pub(crate) fn carry_out(&self, order: Order) -> Reply {
         let result = match order {
-            Order::Status => Ok(self.status()),
+            Order::Status => Ok(self.status(self.report())),
             Order::Extend { entries, signed_head } => self.extend(&entries, signed_head),
             Order::Read { after } => {
                 let entries = self.follower_mut().entries_after(after);
@@ -240,7 +253,7 @@ impl Signer {
         }
     }
 
-    fn status(&self) -> Reply {
+    fn status(&self, report: Option<Box<ProgramReport>>) -> Reply {
         let head = self.follower().head();
         let signed_head = self.consumptions.signed_head();
         Reply::Status {
@@ -251,6 +264,7 @@ impl Signer {
             now: self.now(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
             free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
+            report,
         }
     }
 
@@ -275,7 +289,7 @@ impl Signer {
         let ended = extended?;
         self.sessions().forget(&ended);
         self.consumptions.forget(ended);
-        Ok(self.status())
+        Ok(self.status(None))
     }
 
     fn now(&self) -> Timestamp {
@@ -359,6 +373,7 @@ impl From<ShareError> for OrderError {
         match error {
             // If the key is unavailable, the share can be opened later.
             ShareError::Seal(seal) if seal.is_unavailable() => Self::Unavailable(reason),
+            ShareError::Unsupported(_) => Refusal::new(Rule::SignerProtocol, reason).into(),
             ShareError::Seal(_) | ShareError::Malformed { .. } => Self::Corrupt(reason, None),
         }
     }

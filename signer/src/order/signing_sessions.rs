@@ -5,7 +5,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet, VecDeque},
-    sync::{Arc, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use strongroom_domain::{
@@ -44,9 +44,11 @@ enum Target {
 
 #[derive(Default)]
 pub(super) struct Sessions {
-    sessions: BTreeMap<Target, TargetSessions>,
+    by_target: BTreeMap<Target, TargetSessions>,
     /// The opened shares of the epochs in use.
     shares: BTreeMap<KeyId, (u32, Arc<dyn KeyShare>)>,
+    /// A lock for each key, held while private messages are checked and a cheater is banned.
+    check_locks: BTreeMap<KeyId, Arc<Mutex<()>>>,
 }
 
 #[derive(Default)]
@@ -75,7 +77,7 @@ impl Sessions {
     /// Forgets the sessions of finished transfers.
     pub(super) fn forget(&mut self, transfers: &[TransferId]) {
         for transfer in transfers {
-            self.sessions.remove(&Target::Transfer(*transfer));
+            self.by_target.remove(&Target::Transfer(*transfer));
         }
     }
 
@@ -86,7 +88,7 @@ impl Sessions {
     }
 
     fn has_begun(&self, target: Target, session: &Bytes) -> bool {
-        self.sessions.get(&target).is_some_and(|sessions| sessions.begun.contains(session))
+        self.by_target.get(&target).is_some_and(|sessions| sessions.begun.contains(session))
     }
 
     fn begin(&mut self, target: Target, waiting: Waiting) -> Result<(), OrderError> {
@@ -94,7 +96,7 @@ impl Sessions {
         if self.has_begun(target, &waiting.session) {
             return refuse(Rule::SignerProtocol, "this session has already begun");
         }
-        let sessions = self.sessions.entry(target).or_default();
+        let sessions = self.by_target.entry(target).or_default();
         if sessions.begun.len() >= MAX_SESSION_IDS {
             sessions.begun.pop_front();
         }
@@ -105,7 +107,7 @@ impl Sessions {
 
     /// Removes the session, so that its nonces can't be used twice.
     fn take(&mut self, work: Work, session: &Bytes, round: u16) -> Option<Waiting> {
-        self.sessions.get_mut(&target(work))?.waiting.take_if(|waiting| {
+        self.by_target.get_mut(&target(work))?.waiting.take_if(|waiting| {
             waiting.session == *session
                 && waiting.work == work
                 && waiting.sent.checked_add(1) == Some(round)
@@ -114,7 +116,7 @@ impl Sessions {
 
     /// Keeps a session for its next round, unless a newer one has begun.
     fn put_back(&mut self, waiting: Waiting) {
-        let sessions = self.sessions.entry(target(waiting.work)).or_default();
+        let sessions = self.by_target.entry(target(waiting.work)).or_default();
         if sessions.begun.back() == Some(&waiting.session) {
             sessions.waiting = Some(waiting);
         }
@@ -251,6 +253,12 @@ impl Signer {
     ) -> Result<Reply, OrderError> {
         let key = waiting.active.plan.key;
         let epoch = waiting.active.epoch;
+        // Each check of a private message can reveal a bit to a cheater. So the sessions of a key
+        // take turns, or all that run in parallel would be checked before the first ban.
+        let has_private_messages = !waiting.round.expected_senders().private_messages.is_empty();
+        let check_lock = Arc::clone(self.sessions().check_locks.entry(key).or_default());
+        let _turn =
+            has_private_messages.then(|| check_lock.lock().unwrap_or_else(PoisonError::into_inner));
         // A holder may have been banned since the session began.
         self.consumptions.require_unbanned(key, epoch, &waiting.signers)?;
         let (broadcasts, private_messages) = match self.session_messages(&waiting, messages) {

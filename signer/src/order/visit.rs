@@ -121,9 +121,10 @@ impl Signer {
         let Visitors { custodians, seal } = visitors;
         let signer = self.id;
         let at = self.now();
+        let running = self.running();
         let signature = Bytes::default();
         let mut visited =
-            Visited { signer, number, head, at, custodians, seal, answers, signature };
+            Visited { signer, number, head, at, custodians, seal, running, answers, signature };
         let text = statement::visit(log, &visited);
         visited.signature = Bytes(self.identity.sign_statement(text.as_bytes()).to_vec());
         let signature = visited.signature.clone();

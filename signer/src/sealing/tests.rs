@@ -3,7 +3,7 @@
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{MessageContext, MessageError, SealingKey, SealingPublic};
+use super::{MessageContext, MessageError, NONCE_BYTES, SealingKey, SealingPublic};
 
 fn context() -> MessageContext<'static> {
     MessageContext {
@@ -28,6 +28,18 @@ fn a_message_opens_for_its_receiver() {
     assert!(bob.open(&alice.public(), &context(), &sealed).unwrap() == secret());
     let again = SealingKey::from_bytes(bob.to_secret().expose()).unwrap();
     assert!(again.open(&alice.public(), &context(), &sealed).unwrap() == secret());
+}
+
+/// Both directions share the box's key, so a counter would repeat nonces.
+#[test]
+fn no_nonce_is_used_twice_in_either_direction() {
+    let alice = SealingKey::generate();
+    let bob = SealingKey::generate();
+    let mut nonces = std::collections::BTreeSet::new();
+    for (sender, receiver) in [(&alice, &bob), (&bob, &alice), (&alice, &bob), (&bob, &alice)] {
+        let sealed = sender.seal(&receiver.public(), &context(), &secret()).unwrap();
+        assert!(nonces.insert(sealed[..NONCE_BYTES].to_vec()));
+    }
 }
 
 #[test]

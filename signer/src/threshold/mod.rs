@@ -19,7 +19,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_secrets::Secret;
 use thiserror::Error;
 
-use crate::{dkls::Dkls23, frost};
+use crate::frost;
 
 pub use strongroom_chains::threshold::{ByParticipant, SigningPayload};
 
@@ -29,8 +29,13 @@ pub const MAX_PARTICIPANTS: u16 = 10;
 /// 400 000 weight units, and a Taproot input has 230.
 pub const MAX_PAYLOADS: usize = 1_740;
 
-/// Every threshold protocol.
-pub static PROTOCOLS: &[&dyn ThresholdProtocol] = &[&frost::TAPROOT, &frost::ED25519, &Dkls23];
+/// Every threshold protocol that this signer was built with.
+pub static PROTOCOLS: &[&dyn ThresholdProtocol] = &[
+    &frost::TAPROOT,
+    &frost::ED25519,
+    #[cfg(feature = "threshold-ecdsa")]
+    &crate::dkls::Dkls23,
+];
 
 pub fn protocol(protocol: Protocol) -> Option<&'static dyn ThresholdProtocol> {
     PROTOCOLS.iter().copied().find(|candidate| candidate.protocol() == protocol)

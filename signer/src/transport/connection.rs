@@ -9,8 +9,8 @@ use std::{
 };
 
 use rustls::{ServerConfig, ServerConnection};
-use strongroom_domain::Digest;
-use strongroom_signer_connection::{Frame, Inbox, encode};
+use strongroom_domain::charter::TlsPublicKey;
+use strongroom_signer_connection::{Frame, Inbox, encode, explain_handshake, read_public_key};
 
 use super::server::Limits;
 
@@ -21,8 +21,8 @@ pub(super) struct Connection {
     socket: TcpStream,
     tls: Mutex<ServerConnection>,
     limits: Limits,
-    /// The SHA-256 of the certificate whose key the other side has proved to have.
-    pub(super) certificate: Digest,
+    /// The key that the other side has proved to have.
+    pub(super) server_key: TlsPublicKey,
 }
 
 pub(super) enum Incoming {
@@ -54,13 +54,13 @@ impl Connection {
                 Err(error) if is_interrupted(&error) => continue,
                 Err(error) => return Err(error),
             }
-            process(&mut tls, &socket)?;
+            process(&mut tls, &socket).map_err(explain_handshake)?;
         }
         flush(&mut tls, &socket)?;
         let shown = tls.peer_certificates().and_then(<[_]>::first);
-        let shown = shown.ok_or_else(|| io::Error::other("the client has no certificate"))?;
-        let certificate = Digest::of(shown);
-        Ok(Self { socket, tls: Mutex::new(tls), limits, certificate })
+        let server_key = shown.and_then(|der| read_public_key(der)).map(TlsPublicKey);
+        let server_key = server_key.ok_or_else(|| io::Error::other("the client has no key"))?;
+        Ok(Self { socket, tls: Mutex::new(tls), limits, server_key })
     }
 
     /// Waits for the next frames. The first byte must arrive within the idle limit, and the rest of

@@ -1,4 +1,4 @@
-//! The signer's connection to the server: TLS 1.3 with a pinned certificate on each side, and JSON
+//! The signer's connection to the server: TLS 1.3 with a pinned key on each side, and JSON
 //! in frames. The server connects to the signer.
 
 mod connection;

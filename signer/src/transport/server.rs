@@ -167,7 +167,7 @@ impl Server {
             match connection.receive(&mut inbox) {
                 Ok(Incoming::Frames(frames)) => {
                     // Checked for each request, because a thief could keep a connection open for ever.
-                    if let Err(error) = self.servers.admit(connection.certificate) {
+                    if let Err(error) = self.servers.admit(connection.server_key) {
                         tracing::warn!(%error, "closed a connection");
                         break;
                     }

@@ -1,5 +1,5 @@
-//! The certificates with which the server may connect. The file `server` in the signer's folder has
-//! their SHA-256, one in each line, and the newest last. It is read for each use, so that an operator
+//! The keys with which the server may connect. The file `server` in the signer's folder has
+//! one in each line, and the newest last. It is read for each use, so that an operator
 //! can change it while the signer runs.
 
 use std::{
@@ -8,7 +8,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use strongroom_domain::Digest;
+use strongroom_domain::charter::TlsPublicKey;
 use strongroom_secrets::{Existing, write_durably};
 
 const FILE: &str = "server";
@@ -24,49 +24,49 @@ impl PinnedServers {
         Self { directory: directory.to_owned() }
     }
 
-    /// The pinned hashes, oldest first.
-    pub fn read(&self) -> io::Result<Vec<Digest>> {
+    /// The pinned keys, oldest first.
+    pub fn read(&self) -> io::Result<Vec<TlsPublicKey>> {
         let path = self.directory.join(FILE);
         let failure = |reason: String| io::Error::other(format!("{}: {reason}", path.display()));
         let text = fs::read_to_string(&path).map_err(|error| failure(error.to_string()))?;
-        let hashes: Result<Vec<Digest>, _> = text.lines().map(str::parse).collect();
-        hashes.map_err(|error| failure(error.to_string()))
+        let keys: Result<Vec<TlsPublicKey>, _> = text.lines().map(str::parse).collect();
+        keys.map_err(|error| failure(error.to_string()))
     }
 
     /// Nothing is pinned while the file can't be read.
-    pub fn contains(&self, certificate: Digest) -> bool {
-        let hashes = self.read().inspect_err(|error| tracing::error!("{error}"));
-        hashes.is_ok_and(|hashes| hashes.contains(&certificate))
+    pub fn contains(&self, key: TlsPublicKey) -> bool {
+        let keys = self.read().inspect_err(|error| tracing::error!("{error}"));
+        keys.is_ok_and(|keys| keys.contains(&key))
     }
 
-    /// Pins a certificate as the newest one, beside the others.
-    pub fn add(&self, certificate: Digest) -> io::Result<()> {
+    /// Pins a key as the newest one, beside the others.
+    pub fn add(&self, key: TlsPublicKey) -> io::Result<()> {
         let _lock = self.lock()?;
-        let mut hashes = self.read()?;
-        hashes.retain(|hash| *hash != certificate);
-        hashes.push(certificate);
-        self.write(&hashes)
+        let mut keys = self.read()?;
+        keys.retain(|pinned| *pinned != key);
+        keys.push(key);
+        self.write(&keys)
     }
 
-    /// Pins a certificate instead of all others.
-    pub fn replace(&self, certificate: Digest) -> io::Result<()> {
+    /// Pins a key instead of all others.
+    pub fn replace(&self, key: TlsPublicKey) -> io::Result<()> {
         let _lock = self.lock()?;
-        self.write(&[certificate])
+        self.write(&[key])
     }
 
-    /// Fails unless the certificate is still pinned. If it is the newest one, the older ones are
-    /// forgotten. Call this only after the handshake, because anybody can show a certificate.
-    pub(super) fn admit(&self, certificate: Digest) -> io::Result<()> {
-        let hashes = self.read()?;
-        if !hashes.contains(&certificate) {
-            return Err(io::Error::other("the server's certificate isn't pinned any more"));
+    /// Fails unless the key is still pinned. If it is the newest one, the older ones are
+    /// forgotten. Call this only after the handshake, because anybody can show a public key.
+    pub(super) fn admit(&self, key: TlsPublicKey) -> io::Result<()> {
+        let keys = self.read()?;
+        if !keys.contains(&key) {
+            return Err(io::Error::other("the server's key isn't pinned any more"));
         }
-        if hashes.len() > 1 && hashes.last() == Some(&certificate) {
+        if keys.len() > 1 && keys.last() == Some(&key) {
             let _lock = self.lock()?;
             // An operator may have pinned another one since the file was read.
-            if self.read()? == hashes {
-                self.write(&[certificate])?;
-                tracing::info!(%certificate, "forgot the server's older certificates");
+            if self.read()? == keys {
+                self.write(&[key])?;
+                tracing::info!(%key, "forgot the server's older keys");
             }
         }
         Ok(())
@@ -80,8 +80,8 @@ impl PinnedServers {
         Ok(directory)
     }
 
-    fn write(&self, hashes: &[Digest]) -> io::Result<()> {
-        let lines: Vec<String> = hashes.iter().map(Digest::to_string).collect();
+    fn write(&self, keys: &[TlsPublicKey]) -> io::Result<()> {
+        let lines: Vec<String> = keys.iter().map(TlsPublicKey::to_string).collect();
         let text = format!("{}\n", lines.join("\n"));
         write_durably(&self.directory.join(FILE), text.as_bytes(), Existing::Replace)
             .map_err(io::Error::other)

@@ -1,4 +1,4 @@
-//! Tests the transport over real sockets, with rustls's own client.
+//! Tests the transport over real sockets.
 
 use std::{
     collections::BTreeMap,
@@ -9,73 +9,57 @@ use std::{
     time::Duration,
 };
 
-use rcgen::{CertificateParams, KeyPair};
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned, SupportedProtocolVersion,
-    crypto::ring,
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer},
-    sign::{CertifiedKey, SingleCertAndKey},
-    version::{TLS12, TLS13},
+    ClientConfig, ClientConnection, RootCertStore, SignatureScheme, StreamOwned,
+    client::AlwaysResolvesClientRawPublicKeys, crypto::ring, sign::CertifiedKey, version::TLS12,
 };
-use strongroom_domain::Digest;
+use strongroom_domain::charter::TlsPublicKey;
 use strongroom_secrets::Secret;
-use strongroom_signer_connection::{HEADER, MAX_BODY, TLS_NAME, encode};
+use strongroom_signer_connection::{HEADER, MAX_BODY, TLS_NAME, TlsKey, connecting, encode};
 
 use super::{Limits, PinnedServers, Server};
 use crate::identity::Identity;
 
-/// A self-signed certificate and its key.
-struct Party {
-    certificate: CertificateDer<'static>,
-    key: KeyPair,
+fn new_key() -> TlsKey {
+    TlsKey::from_seed(&rand::random())
 }
 
-impl Party {
-    fn new() -> Self {
-        Self::with_key(KeyPair::generate().unwrap())
-    }
-
-    fn with_key(key: KeyPair) -> Self {
-        let params = CertificateParams::new(vec!["strongroom".into()]).unwrap();
-        Self { certificate: params.self_signed(&key).unwrap().der().clone(), key }
-    }
+fn public(key: &TlsKey) -> TlsPublicKey {
+    TlsPublicKey(key.public_key())
 }
 
 type Client = StreamOwned<ClientConnection, TcpStream>;
 
 struct Setting {
     identity: Identity,
-    party: Party,
+    server_key: TlsKey,
     servers: PinnedServers,
     address: SocketAddr,
 }
 
 impl Setting {
     fn client(&self) -> Client {
-        self.client_as(Some(&self.party), &TLS13)
+        self.client_as(&self.server_key)
     }
 
-    fn client_as(
-        &self,
-        party: Option<&Party>,
-        version: &'static SupportedProtocolVersion,
-    ) -> Client {
-        let mut roots = RootCertStore::empty();
-        roots.add(self.identity.certificate().clone()).unwrap();
-        let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(&[version])
-            .unwrap()
-            .with_root_certificates(roots);
-        let config = match party {
-            Some(party) => {
-                // `with_client_auth_cert` would refuse a certificate with another key.
-                let key = PrivatePkcs8KeyDer::from(party.key.serialize_der()).into();
-                let key = ring::sign::any_supported_type(&key).unwrap();
-                let pair = CertifiedKey::new(vec![party.certificate.clone()], key);
-                builder.with_client_cert_resolver(Arc::new(SingleCertAndKey::from(pair)))
-            }
-            None => builder.with_no_client_auth(),
-        };
+    fn client_as(&self, key: &TlsKey) -> Client {
+        self.connect(self.config(key))
+    }
+
+    /// A client that shows the public key of `victim`, and signs with another one.
+    fn thief_of(&self, victim: &TlsKey) -> Client {
+        let mut config = self.config(victim);
+        let shown = config.client_auth_cert_resolver.resolve(&[], &[SignatureScheme::ED25519]);
+        let pair = Arc::new(CertifiedKey::new(shown.unwrap().cert.clone(), Arc::new(new_key())));
+        config.client_auth_cert_resolver = Arc::new(AlwaysResolvesClientRawPublicKeys::new(pair));
+        self.connect(config)
+    }
+
+    fn config(&self, key: &TlsKey) -> ClientConfig {
+        connecting(key, self.identity.identity_key()).unwrap()
+    }
+
+    fn connect(&self, config: ClientConfig) -> Client {
         let name = TLS_NAME.try_into().unwrap();
         let socket = TcpStream::connect(self.address).unwrap();
         socket.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
@@ -97,13 +81,13 @@ fn with_server(
     let passphrase = Secret::new(b"p".to_vec());
     Identity::create(home.path(), "signer", &passphrase).unwrap();
     let (identity, _) = Identity::open(home.path(), &passphrase).unwrap();
-    let party = Party::new();
+    let server_key = new_key();
     let servers = PinnedServers::new(home.path());
-    servers.replace(Digest::of(&party.certificate)).unwrap();
+    servers.replace(public(&server_key)).unwrap();
     let pinned = servers.clone();
-    let tls = identity.tls_config(move |certificate| pinned.contains(certificate)).unwrap();
+    let tls = identity.tls_config(move |shown| pinned.contains(shown)).unwrap();
     let server = Server::bind("127.0.0.1:0", tls, servers.clone(), limits).unwrap();
-    let setting = Setting { identity, party, servers, address: server.address().unwrap() };
+    let setting = Setting { identity, server_key, servers, address: server.address().unwrap() };
     let stopper = server.stopper();
     thread::scope(|scope| {
         scope.spawn(|| server.run(&handler));
@@ -175,50 +159,49 @@ fn a_slow_request_does_not_delay_later_ones() {
 }
 
 #[test]
-fn only_the_pinned_certificate_gets_an_answer() {
+fn only_the_pinned_key_gets_an_answer() {
     with_server(quick(), echo, |setting| {
-        assert!(is_refused(setting.client_as(None, &TLS13)));
-        assert!(is_refused(setting.client_as(Some(&Party::new()), &TLS13)));
-        // The same key in another certificate. The signer pins the certificate.
-        let der = setting.party.key.serialize_der();
-        let again = Party::with_key(KeyPair::try_from(der).unwrap());
-        assert!(is_refused(setting.client_as(Some(&again), &TLS13)));
-        // The pinned certificate is public, but the thief lacks its key.
-        let thief = Party { certificate: setting.party.certificate.clone(), ..Party::new() };
-        assert!(is_refused(setting.client_as(Some(&thief), &TLS13)));
+        assert!(is_refused(setting.client_as(&new_key())));
+        assert!(is_refused(setting.thief_of(&setting.server_key)));
         assert!(!is_refused(setting.client()));
     });
 }
 
 #[test]
-fn an_old_certificate_counts_until_the_new_one_connects() {
+fn an_old_key_counts_until_the_new_one_connects() {
     with_server(quick(), echo, |setting| {
-        let renewed = Party::new();
-        setting.servers.add(Digest::of(&renewed.certificate)).unwrap();
-        // To show the new certificate without its key doesn't shut the old one out.
-        let thief = Party { certificate: renewed.certificate.clone(), ..Party::new() };
-        assert!(is_refused(setting.client_as(Some(&thief), &TLS13)));
+        let renewed = new_key();
+        setting.servers.add(public(&renewed)).unwrap();
+        // To show the new public key without its private key doesn't shut the old one out.
+        assert!(is_refused(setting.thief_of(&renewed)));
         assert!(!is_refused(setting.client()));
-        assert!(!is_refused(setting.client_as(Some(&renewed), &TLS13)));
+        assert!(!is_refused(setting.client_as(&renewed)));
         assert!(is_refused(setting.client()));
     });
 }
 
 #[test]
-fn a_replaced_certificate_loses_its_open_connection() {
+fn a_replaced_key_loses_its_open_connection() {
     with_server(quick(), echo, |setting| {
         let mut client = setting.client();
         ask(&mut client, 1, b"{}").unwrap();
         answer(&mut client).unwrap();
-        setting.servers.replace(Digest::of(&Party::new().certificate)).unwrap();
+        setting.servers.replace(public(&new_key())).unwrap();
         assert!(is_refused(client));
     });
 }
 
 #[test]
+#[expect(deprecated, reason = "an old client has no post-quantum key exchange")]
 fn tls_1_2_and_plain_text_are_refused() {
     with_server(quick(), echo, |setting| {
-        assert!(is_refused(setting.client_as(Some(&setting.party), &TLS12)));
+        let old = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_protocol_versions(&[&TLS12])
+            .unwrap()
+            .with_root_certificates(RootCertStore::empty())
+            .with_no_client_auth();
+        let error = ask(&mut setting.connect(old), 1, b"{}").unwrap_err();
+        assert!(error.to_string().contains("ProtocolVersion"), "{error}");
         let mut plain = TcpStream::connect(setting.address).unwrap();
         plain.write_all(&encode(1, b"{}").unwrap()).unwrap();
         let mut told = Vec::new();

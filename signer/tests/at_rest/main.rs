@@ -1,5 +1,5 @@
-//! Tests a signer's secrets on disk and in memory with a real Vault, a real PKCS#11 token (SoftHSM)
-//! and the real program.
+//! Tests a signer's secrets on disk and in memory with a real Vault, a real PKCS#11 token (SoftHSM),
+//! a TPM (swtpm) and the real program.
 
 #![allow(
     clippy::unwrap_used,
@@ -10,6 +10,7 @@
 
 mod program;
 mod shares;
+mod tpm;
 mod transit;
 mod vault;
 

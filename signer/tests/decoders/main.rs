@@ -91,6 +91,8 @@ survivors! {
     answers_survive_any_bytes "reply" 512
     certificates_survive_any_bytes "certificate" 512
     entries_survive_any_bytes "entry" 512
+    snapshots_survive_any_bytes "snapshot" 64
+    qr_codes_survive_any_bytes "codes" 256
     the_log_copy_survives_any_bytes "copy" 128
     the_journal_survives_any_bytes "journal" 256
     letters_survive_any_bytes "letter" 128
@@ -133,7 +135,7 @@ fn each_of_the_24_kinds_of_messages_can_be_cut_anywhere() {
         let length = decoders::message_of_round(kind).len();
         let cuts = [length / 2, 1];
         for cut in &cuts[..repetitions::part_or_all(1, 2)] {
-            let cut = u16::try_from(*cut).unwrap_or(u16::MAX).to_be_bytes();
+            let [_, cut @ ..] = u32::try_from(*cut).unwrap().to_be_bytes();
             // The message cut at this length, then with other bytes there.
             read(&[&[number, 1], cut.as_slice(), &[2]].concat());
             read(&[&[number, 1], cut.as_slice(), &[0, 0xff, 0xff, 0xff, 0xff]].concat());

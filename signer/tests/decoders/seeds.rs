@@ -50,6 +50,7 @@ fn generated_seeds_are_accepted() {
         // The server reads the last message of signing, so `dkls` does not decode it.
         if kind.name.starts_with("ecdsa") && kind.name != "ecdsa signing 3" {
             assert!(decoders::decoder("dkls")(&message), "{}", kind.name);
+            keep(format!("round-other-field-{number}"), &[number, 2, 3, 1, 0, 0, 0, 0, 0]);
             // One long message of each kind is enough.
             if number != 23 {
                 keep(format!("dkls-{number:02}"), &message);
@@ -69,6 +70,11 @@ fn generated_seeds_are_accepted() {
         assert!(decoders::decoder("frost")(bytes));
         keep(format!("frost-{number}"), bytes);
     }
+    for (number, bytes) in decoders::code_seeds().iter().enumerate() {
+        assert!(decoders::decoder("codes")(bytes));
+        keep(format!("codes-{number}"), bytes);
+    }
+    keep("snapshot-0".to_owned(), &decoders::snapshot_seed());
     keep("envelope-0".to_owned(), &[1]);
     keep("words-0".to_owned(), &[0]);
     keep(

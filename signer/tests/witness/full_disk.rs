@@ -8,11 +8,11 @@ use std::{
     sync::Arc,
 };
 
-use rustls::{ClientConnection, StreamOwned, pki_types::PrivatePkcs8KeyDer};
-use strongroom_domain::{Digest, protocol::Order};
+use rustls::{ClientConnection, StreamOwned};
+use strongroom_domain::{charter::TlsPublicKey, protocol::Order};
 use strongroom_secrets::{Existing, write_durably};
-use strongroom_signer::transport::PinnedServers;
-use strongroom_signer_connection::{TLS_NAME, accept_if, connecting, encode};
+use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
+use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, encode};
 
 use crate::world::*;
 
@@ -20,8 +20,8 @@ use crate::world::*;
 /// Returns its last line.
 fn last_words(world: &World, orders: &[Order]) -> String {
     let data = world.directory();
-    let server = rcgen::generate_simple_self_signed(["server".to_owned()]).unwrap();
-    PinnedServers::new(data).replace(Digest::of(server.cert.der())).unwrap();
+    let server = TlsKey::from_seed(&[7; 32]);
+    PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
     fs::write(data.join("genesis"), world.genesis().to_string()).unwrap();
     write_durably(&data.join("passphrase"), passphrase().expose(), Existing::Keep).unwrap();
     let config = "listen = '127.0.0.1:0'\ndata = '.'\npassphrase_file = 'passphrase'\n";
@@ -37,8 +37,10 @@ fn last_words(world: &World, orders: &[Order]) -> String {
     let mut lines = BufReader::new(program.stderr.take().unwrap()).lines().map(Result::unwrap);
     let listening = lines.find(|line| line.contains("listening")).unwrap();
     let socket = TcpStream::connect(listening.split_once("address=").unwrap().1.trim()).unwrap();
-    let key = PrivatePkcs8KeyDer::from(server.signing_key.serialize_der()).into();
-    let tls = connecting(server.cert.der().clone(), key, accept_if(|_| true)).unwrap();
+    let enrolment = fs::read(data.join(ENROLMENT_FILE)).unwrap();
+    let enrolment: serde_json::Value = serde_json::from_slice(&enrolment).unwrap();
+    let signer_key: TlsPublicKey = enrolment["identity_key"].as_str().unwrap().parse().unwrap();
+    let tls = connecting(&server, signer_key.0).unwrap();
     let connection = ClientConnection::new(Arc::new(tls), TLS_NAME.try_into().unwrap()).unwrap();
     let mut stream = BufReader::new(StreamOwned::new(connection, socket));
     for order in orders {

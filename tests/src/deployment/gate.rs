@@ -3,7 +3,7 @@
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 
-use super::{Programs, programs::run, signers::server_certificate_sha256};
+use super::{Programs, programs::run, signers::server_key};
 use crate::regtest::process::{Process, assert_free, free_port};
 use crate::regtest::{LightningNetwork, Lnd};
 
@@ -16,6 +16,8 @@ pub struct GateProcess {
     pub folder: PathBuf,
     /// The Bitcoin address by which the node gets more funds.
     pub fills: String,
+    /// The key by which the server knows the gate.
+    key: String,
     port: u16,
     programs: Programs,
     process: Option<Process>,
@@ -32,15 +34,16 @@ impl GateProcess {
         let owner_only = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(&macaroon, owner_only).expect("a file of our own");
         let fills = String::new();
+        let key = String::new();
         let port = free_port();
-        let mut gate = Self { folder, fills, port, programs: programs.clone(), process: None };
+        let mut gate = Self { folder, fills, key, port, programs: programs.clone(), process: None };
         let text = format!(
             "listen = \"127.0.0.1:{}\"\nnetwork = \"{}\"\nwallet = \"{NO_WALLET}\"\ndata = \"data\"\n\
-             server_certificate_sha256 = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
+             server_keys = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
              macaroon_file = \"gate.macaroon\"\n",
             gate.port,
             LightningNetwork::NETWORK,
-            server_certificate_sha256(root),
+            server_key(root),
             node.url(),
             node.certificate(),
         );
@@ -49,6 +52,8 @@ impl GateProcess {
         let mut words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
         let fills = words.find(|word| word.starts_with("bcrt1"));
         gate.fills = fills.expect("an address").into();
+        let key = output.lines().find_map(|line| line.strip_prefix("gate_key: "));
+        gate.key = key.expect("a key").into();
         gate
     }
 
@@ -59,10 +64,10 @@ impl GateProcess {
     /// The table for the gate in the server's configuration.
     pub(super) fn node(&self) -> String {
         format!(
-            "\n[[nodes]]\nnetwork = \"{}\"\nurl = \"https://127.0.0.1:{}\"\ncertificate_file = {:?}\n",
+            "\n[[nodes]]\nnetwork = \"{}\"\nurl = \"https://127.0.0.1:{}\"\ngate_key = {:?}\n",
             LightningNetwork::NETWORK,
             self.port,
-            self.folder.join("data/gate.pem")
+            self.key
         )
     }
 

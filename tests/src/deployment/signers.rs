@@ -21,6 +21,8 @@ pub struct SignerProcess {
     pub port: u16,
     /// Only the fourth signer has one.
     pub hsm: Option<Hsm>,
+    /// The executable that it starts next, if that isn't the one that was built.
+    pub program: Option<PathBuf>,
     /// Configuration of the key that encrypts the signer's files, if it isn't a passphrase.
     sealed_by: Option<String>,
     programs: Programs,
@@ -89,7 +91,17 @@ impl SignerProcess {
         let id = json_text(&data.join("enrolment.json"), "signer");
         let hsm = Hsm::open(&folder);
         let programs = programs.clone();
-        Self { id, folder, data, port: free_port(), hsm, sealed_by: None, programs, process: None }
+        Self {
+            id,
+            folder,
+            data,
+            port: free_port(),
+            hsm,
+            program: None,
+            sealed_by: None,
+            programs,
+            process: None,
+        }
     }
 
     pub fn enrolment(&self) -> PathBuf {
@@ -101,14 +113,14 @@ impl SignerProcess {
         self.folder.join(self.folder.file_name().expect("a name")).with_extension("card")
     }
 
-    /// The signer's TLS certificate (PEM).
-    pub fn certificate(&self) -> String {
-        json_text(&self.enrolment(), "tls_certificate")
+    /// The key with which the signer signs its TLS handshakes, in hexadecimal.
+    pub fn identity_key(&self) -> String {
+        json_text(&self.enrolment(), "identity_key")
     }
 
-    /// Pins the log with this genesis entry, and the certificate of the deployment's server.
+    /// Pins the log with this genesis entry, and the key of the deployment's server.
     pub fn pin(&self, genesis: &str) {
-        let server = server_certificate_sha256(self.folder.parent().expect("a root"));
+        let server = server_key(self.folder.parent().expect("a root"));
         let mut pin = self.programs.signer();
         pin.args(["pin", &format!("{genesis}:{server}"), "--config"]).arg(self.configuration());
         run(&pin);
@@ -159,7 +171,10 @@ impl SignerProcess {
 
     fn start_until(&mut self, ready: impl Fn() -> bool) {
         assert_free(self.port);
-        let mut command = self.programs.signer();
+        let mut command = self
+            .program
+            .as_ref()
+            .map_or_else(|| self.programs.signer(), std::process::Command::new);
         command.arg("serve").arg("--config").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);
@@ -195,9 +210,9 @@ impl SignerProcess {
     }
 }
 
-/// The hash by which signers and the gate know the server of the deployment in `root`.
-pub(super) fn server_certificate_sha256(root: &Path) -> String {
-    json_text(&root.join("server/data/server.json"), "tls_certificate_sha256")
+/// The key by which signers and the gate know the server of the deployment in `root`.
+pub(super) fn server_key(root: &Path) -> String {
+    json_text(&root.join("server/data/server.json"), "tls_public_key")
 }
 
 /// A text field of a JSON file.

@@ -54,6 +54,8 @@ mod observers;
 #[cfg(test)]
 mod overload;
 #[cfg(test)]
+mod programs;
+#[cfg(test)]
 mod regulator;
 #[cfg(test)]
 mod renewal;

@@ -11,8 +11,9 @@ use strongroom_domain::{
 };
 use strongroom_ledger::{Checkpoint, Note, WitnessPolicy};
 use strongroom_secrets::{Existing, read_secret, write_durably};
-use strongroom_server::data_directory::{DataDirectory, OpenLogKeys, TlsIdentity};
+use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use strongroom_signer::{consumption::Record, journal::Journal};
+use strongroom_signer_connection::TlsKey;
 use strongroom_store::{Head, SqliteAudit};
 use strongroom_tests::{
     deployment::{Deployment, Networks},
@@ -37,7 +38,7 @@ fn identity(strongroom: &Deployment, arguments: &[&str], config: &Path) -> Value
     serde_json::from_slice(&run(&mut command)).unwrap()
 }
 
-fn server_keys(strongroom: &Deployment) -> (TlsIdentity, OpenLogKeys) {
+fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
     let passphrase = read_secret(&strongroom.server.folder.join("passphrase")).unwrap();
     DataDirectory::open(&strongroom.server.data).unwrap().keys(&passphrase).unwrap()
 }
@@ -49,14 +50,14 @@ fn with_backup(strongroom: &Deployment, word: &str) {
     run(command.arg("--config").arg(strongroom.server.config()));
 }
 
-/// Creates new keys, backs them up, and lets every signer accept only the new certificate.
+/// Creates new keys, backs them up, and lets every signer accept only the new key for TLS.
 fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.folder.join("strongroom.toml");
-    let hash = text(&identity(strongroom, &["renew"], &config), "tls_certificate_sha256");
+    let tls_key = text(&identity(strongroom, &["renew"], &config), "tls_public_key");
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
         let mut pin = strongroom.desk.programs.signer();
-        pin.args(["pin", "--server", &hash, "--only", "--config"]);
+        pin.args(["pin", "--server", &tls_key, "--only", "--config"]);
         run(pin.arg(signer.folder.join("signer.toml")));
     }
 }
@@ -85,8 +86,8 @@ fn cosign_as_thief(strongroom: &Deployment, keys: &OpenLogKeys, policy: &Witness
     let note: Note = saved.parse().unwrap();
     let newest: Checkpoint = note.text().parse().unwrap();
     let checkpoint = keys.sign(&policy.logs()[0], newest.head()).unwrap();
-    let (certificate, _) = server_keys(strongroom);
-    let mut link = Link::open(&strongroom.signers[0], Some(&certificate));
+    let (tls_key, _) = server_keys(strongroom);
+    let mut link = Link::open(&strongroom.signers[0], Some(&tls_key));
     link.ask(&Order::Cosign { old: newest.head().size, proof: Vec::new(), checkpoint })
 }
 
@@ -127,7 +128,7 @@ fn the_log_goes_on_with_new_keys() {
     strongroom.prove_reserves();
     let auditor = strongroom.desk.client(&strongroom.desk.institution.auditor);
     let old_policy = auditor.text("/log/policy");
-    let (stolen_certificate, stolen_keys) = server_keys(&strongroom);
+    let (stolen_tls_key, stolen_keys) = server_keys(&strongroom);
 
     // The server changes keys while it runs.
     strongroom.restart_server(renew_and_pin);
@@ -137,10 +138,10 @@ fn the_log_goes_on_with_new_keys() {
     let (receipt, report) = strongroom.receipt(&transfer, "transfer.confirmed");
     assert!(report.lines().next().unwrap().ends_with("/1"), "{report}");
 
-    // Signers refuse the old certificate and the old keys.
+    // Signers refuse the old keys for TLS and for the log.
     let status = serde_json::to_vec(&Order::Status).unwrap();
     for signer in &strongroom.signers {
-        assert!(Link::open(signer, Some(&stolen_certificate)).exchange(&status).is_err());
+        assert!(Link::open(signer, Some(&stolen_tls_key)).exchange(&status).is_err());
     }
     let reply = cosign_as_thief(&strongroom, &stolen_keys, &old_policy.parse().unwrap());
     assert!(

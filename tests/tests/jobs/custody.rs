@@ -2,7 +2,7 @@
 
 use super::faults::{Faults, FaultyLog, NoAnswer};
 use super::house::{Desk, House, log_keys};
-use super::institution::{certificate, payee};
+use super::institution::{payee, server_key};
 use super::nodes::{ETHEREUM, LITECOIN};
 use super::signers::{NewSigner, RunningSigner};
 use super::{clock, until};
@@ -14,9 +14,9 @@ use strongroom_commands::checkpoints::{
     Board, CheckpointKeeper, CheckpointParts, CheckpointSigner, Checkpoints, Policy, Settings,
 };
 use strongroom_commands::proof::Proofs;
-use strongroom_commands::signers::{ClientIdentity, HeadSigner, SignerHealth, Signers};
+use strongroom_commands::signers::{HeadSigner, SignerHealth, Signers};
 use strongroom_commands::worker::{Wakeup, Worker};
-use strongroom_domain::charter::Enrolment;
+use strongroom_domain::charter::{Enrolment, TlsPublicKey};
 use strongroom_domain::key::{Proof, Protocol};
 use strongroom_domain::{Bytes, KeyId, SignerId};
 use strongroom_ledger::{LogKeys, LogVerifier, Position, TreeHead};
@@ -56,8 +56,6 @@ impl CheckpointKeeper for Notary {
 pub(crate) struct Custody {
     pub(crate) house: House,
     signers: Vec<RunningSigner>,
-    /// The server's certificate and its key, as PEM.
-    identity: (String, String),
     notary: Arc<Notary>,
 }
 
@@ -79,25 +77,23 @@ impl Custody {
         let payees = [LITECOIN, ETHEREUM].map(|network| (network, payee(network)));
         let house = House::found(bus, enrolments, payees.into()).await;
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
-        let identity = certificate();
+        let server = TlsPublicKey(server_key().public_key());
         let mut signers = Vec::new();
         for signer in new {
-            signers.push(signer.start(&identity.0, genesis, &log.faults).await);
+            signers.push(signer.start(server, genesis, &log.faults).await);
         }
         let keys = log_keys(house.log);
         let faults = Arc::clone(&log.faults);
         let notary = Arc::new(Notary { keys, kept: Mutex::default(), faults });
-        Self { house, signers, identity, notary }
+        Self { house, signers, notary }
     }
 
     /// Starts the jobs that work with signers, except `transfers`.
     pub(crate) fn start(&self, bus: &Bus, worker: &mut Worker) -> (Signers, Checkpoints) {
-        let (certificate, key) = &self.identity;
-        let identity = ClientIdentity::from_pem(certificate.as_bytes(), key.as_bytes()).unwrap();
         let endpoints = self.signers.iter().map(RunningSigner::endpoint).collect();
         let board = Board::new(None);
         let head_signer: Arc<dyn HeadSigner> = Arc::<Notary>::clone(&self.notary);
-        let signers = Signers::start(bus, &identity, endpoints, &board, &head_signer).unwrap();
+        let signers = Signers::start(bus, &server_key(), endpoints, &board, &head_signer);
         worker.wake_on(signers.changes(), Wakeup::Signers);
         let parts = CheckpointParts {
             bus: bus.clone(),

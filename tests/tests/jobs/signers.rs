@@ -1,4 +1,4 @@
-//! Signers in the test's process: the real library, behind TLS with pinned certificates. The orders of jobs
+//! Signers in the test's process: the real library, behind TLS with pinned keys. The orders of jobs
 //! can fail.
 //!
 //! `strongroom_signer::transport` isn't used, because its threads would answer while simulated time goes on.
@@ -7,11 +7,10 @@ use super::faults::{Faults, NoAnswer};
 use super::{clock, folder};
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
 use strongroom_commands::signers::SignerEndpoint;
-use strongroom_domain::charter::{Enrolment, Link};
+use strongroom_domain::charter::{Enrolment, Link, TlsPublicKey};
 use strongroom_domain::protocol::{Order, Reply, Work};
 use strongroom_domain::{Bytes, Digest, Refusal, Rule, SignerId};
 use strongroom_secrets::Sealer;
@@ -53,11 +52,9 @@ impl NewSigner {
             id: SignerId(identity.signer()),
             identity_key: Bytes(identity.identity_key().to_vec()),
             sealing_key: Bytes(identity.sealing().public().to_bytes().to_vec()),
-            link: Link::Connected {
-                tls_certificate_sha256: Digest::of(identity.certificate()),
-                witness_key: Bytes(identity.witness_key().to_vec()),
-            },
+            link: Link::Connected { witness_key: Bytes(identity.witness_key().to_vec()) },
             label: None,
+            running: None,
         }
     }
 
@@ -71,15 +68,14 @@ impl NewSigner {
         (Signer::open(parts).unwrap(), folder)
     }
 
-    /// Starts it for the server with this certificate, and for the log with this first entry.
+    /// Starts it for the server with this key, and for the log with this first entry.
     pub(crate) async fn start(
         self,
-        server_pem: &str,
+        server: TlsPublicKey,
         genesis: Digest,
         faults: &Arc<Faults>,
     ) -> RunningSigner {
         let id = SignerId(self.identity.signer());
-        let server = Digest::of(&CertificateDer::from_pem_slice(server_pem.as_bytes()).unwrap());
         let tls =
             TlsAcceptor::from(self.identity.tls_config(move |shown| shown == server).unwrap());
         let (signer, folder) = self.open(genesis);
@@ -121,6 +117,8 @@ async fn converse(
     signer: &Signer,
     faults: &Faults,
 ) -> Option<()> {
+    // Otherwise an answer can wait 40 ms, which is a long time for the simulated clock.
+    socket.set_nodelay(true).ok()?;
     let mut stream = tls.accept(socket).await.ok()?;
     let mut inbox = Inbox::default();
     let mut answers = FuturesUnordered::new();

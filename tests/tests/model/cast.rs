@@ -17,9 +17,9 @@ use strongroom_domain::policy::{
 use strongroom_domain::statement::{self, Answer};
 use strongroom_domain::wallet::{AddressDerived, OutPoint, Tier};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId, Digest,
-    FreezeId, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, State, Timestamp,
-    Tokens, TransferId, WalletId, proposal_context,
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId, FreezeId,
+    Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, State, Timestamp, Tokens,
+    TransferId, WalletId, proposal_context,
 };
 use uuid::Uuid;
 
@@ -266,11 +266,9 @@ fn enrolment(number: u8) -> Enrolment {
         id: signer(number),
         identity_key: public(&identity_key(number)),
         sealing_key: Bytes(vec![number + 1; 32]),
-        link: Link::Connected {
-            tls_certificate_sha256: Digest([number + 1; 32]),
-            witness_key: public(&secret(3, number)),
-        },
+        link: Link::Connected { witness_key: public(&secret(3, number)) },
         label: None,
+        running: None,
     }
 }
 

@@ -159,10 +159,17 @@ impl Institution {
         (deposit, seen)
     }
 
+    pub(super) fn reach_signer(&self) -> Command {
+        let (signer, identity) = &self.signers[0];
+        let report =
+            founding::report(self.log_id, *signer, self.bus.now(), |text| sign(identity, text));
+        Command::ReachSigner { signer: *signer, report }
+    }
+
     /// Records that a signer was reached, and then lost for this reason.
     pub(super) async fn lose_signer(&self, reason: String) -> Result<Outcome, CommandError> {
         let signer = self.signers[0].0;
-        self.run(Command::ReachSigner { signer }).await;
+        self.run(self.reach_signer()).await;
         self.bus.execute(Request::new(Command::LoseSigner { signer, reason }, Actor::Saga)).await
     }
 

@@ -91,8 +91,7 @@ async fn execute_behind(institution: &Institution, command: Command) {
 }
 
 async fn reach_signer_behind(institution: &Institution) {
-    let signer = institution.bus.read(|state| *state.signers.keys().next().unwrap());
-    execute_behind(institution, Command::ReachSigner { signer }).await;
+    execute_behind(institution, institution.reach_signer()).await;
 }
 
 async fn assert_stopped(institution: &Institution) {

@@ -200,7 +200,7 @@ mod tests {
             let card = if name.contains('-') {
                 json!({ "address": "localhost:3010", "signer": {
                     "signer": id, "name": name, "identity_key": key(seed), "sealing_key": hash,
-                    "tls_certificate_sha256": hash, "witness_key": key(seed + 50),
+                    "witness_key": key(seed + 50),
                 }})
             } else {
                 json!({ "approver": {

@@ -262,12 +262,14 @@ async fn an_observer_does_not_start_with_a_wrong_configuration() {
     let house = House::new();
     let webhook =
         "[[webhooks]]\nid = \"pager\"\nurl = \"https://example.com\"\nsecret_file = \"lost\"\n";
+    let gate = format!("{NODE}gate_key = \"{}\"\n", "11".repeat(32));
     for (more, reason) in [
         (String::new(), "add [[nodes]]"),
         (NODE.replace("litecoin", "lightning"), "nobody can observe it"),
         (NODE.repeat(2), "configured twice"),
         (format!("{NODE}user = \"rpc\"\n"), "both user and password_file"),
-        (format!("{NODE}certificate_file = \"gate.pem\"\n"), "can't use a certificate_file"),
+        (gate.replace("http://", "https://"), "can't use a gate_key"),
+        (gate, "must begin with https://"),
         (format!("{NODE}[observer]\npoll = 5\n"), "unknown field"),
         (format!("{NODE}{webhook}"), "webhook pager"),
     ] {

@@ -95,3 +95,28 @@ async fn an_address_where_passkeys_dont_work_is_refused() {
     let refused = house.refused_with(elsewhere).await;
     assert!(refused.contains("passkeys work only at http://localhost"), "{refused}");
 }
+
+#[tokio::test]
+async fn signers_show_whether_their_program_is_admitted() {
+    let house = House::new();
+    let server = house.serve().await;
+    let eve = house.token("eve");
+    assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], true);
+    assert!(!server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
+
+    let programs = json!({ "7e".repeat(32): "1.0.0" });
+    let body = json!({ "subject": { "people": { "change-programs": { "programs": programs } } } });
+    let proposal =
+        server.post(&house.token("ian"), "/proposals", "p", &body).await.text("proposal");
+    for name in ["bob", "cyd"] {
+        let answer = server.signed(&house, name, &proposal).await;
+        let path = format!("/approvals/{proposal}");
+        let response = server.post(&house.token(name), &path, "a", &answer).await;
+        assert_eq!(response.status, 200, "{response:?}");
+    }
+
+    assert_eq!(server.get(&eve, "/charter").await.body["programs"], programs);
+    assert_eq!(server.get(&eve, "/signers").await.body["items"][0]["admitted"], false);
+    assert!(server.raw("/security", Some(&eve)).await.text().contains("not admitted"));
+    server.stop().await;
+}

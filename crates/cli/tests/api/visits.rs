@@ -10,7 +10,9 @@ use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
 use std::time::Duration;
 use strongroom_domain::{
-    Bytes, Digest, Head, LogId, PersonId, Position, Timestamp, policy::Label, signer::Visited,
+    Bytes, Digest, Head, LogId, PersonId, Position, Timestamp,
+    policy::Label,
+    signer::{self, Visited},
     statement,
 };
 use strongroom_signer_connection::codes::{Codes, Content};
@@ -53,6 +55,7 @@ fn visited(house: &House, head: Head) -> Value {
         at: Timestamp::from_micros(1_700_000_000_000_000),
         custodians: [1, 2].map(|number| PersonId(Uuid::from_u128(number))).into(),
         seal: Label::try_from("004417".to_owned()).unwrap(),
+        running: signer::Running { program: Digest([1; 32]), hsm: None },
         answers: Vec::new(),
         signature: Bytes::default(),
     };

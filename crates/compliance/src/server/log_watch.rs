@@ -2,7 +2,7 @@
 //! this, and the compliance server adds its other jobs. Alarms never pass through the custody server, because it may be
 //! stolen.
 
-use std::{collections::BTreeMap, path::Path, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
 use strongroom_api::{
@@ -79,7 +79,7 @@ fn node_clients(config: &Config) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>
             node.network
         );
     }
-    let pin = |_: &Path| Err("an observer can't use a certificate_file: remove it".to_owned());
+    let pin = |_| Err("an observer can't use a gate_key: remove it".to_owned());
     Ok(NodeConfig::clients(&config.nodes, pin)?)
 }
 

@@ -67,7 +67,7 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
     // bring erased data back.
     let log_watch = LogWatch::open(config, &passphrase).map_err(failed)?;
     let custody = log_watch.custody.clone();
-    // Connections to databases and Vault have runtimes of their own, which must not end inside the one below. So the
+    // Connections to databases have runtimes of their own, which must not end inside the one below. So the
     // store is created first, and dropped last.
     let store = Arc::new(config.store(custody.read(|state| state.subjects.erased().collect()))?);
     let data = config.data.clone();

@@ -12,7 +12,7 @@ use serde_json::Value;
 use std::{sync::Arc, time::Duration};
 use strongroom_domain::Digest;
 use strongroom_secrets::Secret;
-use strongroom_signer_connection::{connecting, listening};
+use strongroom_signer_connection::{connecting_with_certificate, listening_with_certificate};
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest answer, in bytes.
@@ -61,7 +61,7 @@ impl Post {
         let accept = Arc::new(|certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate).is_some()
         });
-        listening(self.certificate.clone(), self.key.clone_key(), accept)
+        listening_with_certificate(self.certificate.clone(), self.key.clone_key(), accept)
     }
 
     /// Sends a message to whoever has this TLS key. Repeating it with the same `request` is harmless.
@@ -76,7 +76,8 @@ impl Post {
         let accept = Arc::new(move |certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate) == Some(tls_key)
         });
-        let tls = connecting(self.certificate.clone(), self.key.clone_key(), accept);
+        let tls =
+            connecting_with_certificate(self.certificate.clone(), self.key.clone_key(), accept);
         let tls = tls.map_err(|error| unavailable(&error))?;
         let http = reqwest::Client::builder().use_preconfigured_tls(tls);
         let http = http.no_proxy().redirect(Policy::none()).timeout(TIMEOUT).build();

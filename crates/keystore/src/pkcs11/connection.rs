@@ -26,6 +26,8 @@ use super::{
 pub(super) struct Connection {
     slot: Slot,
     serial: String,
+    /// The token's maker, model and firmware.
+    pub(super) description: String,
     /// The session that logged in. Always open, because closing a process's last session logs it out.
     login_session: Mutex<Session>,
     idle: Mutex<Vec<Session>>,
@@ -178,6 +180,7 @@ fn connect(
     pin: &SecretText,
 ) -> Result<Connection, TokenError> {
     let (slot, serial) = find_slot(module, settings)?;
+    let description = describe(module, slot)?;
     let login_session =
         module.open_ro_session(slot).map_err(|error| failed("C_OpenSession", &error))?;
     match login_session.login(UserType::User, Some(&AuthPin::new(pin.expose().into()))) {
@@ -192,10 +195,20 @@ fn connect(
     Ok(Connection {
         slot,
         serial,
+        description,
         login_session: Mutex::new(login_session),
         idle: Mutex::new(Vec::new()),
         handles: Mutex::new(BTreeMap::new()),
     })
+}
+
+/// Returns the token's maker, model and firmware, in visible ASCII with single spaces.
+fn describe(module: &Pkcs11, slot: Slot) -> Result<String, TokenError> {
+    let token = module.get_token_info(slot).map_err(|error| failed("C_GetTokenInfo", &error))?;
+    let firmware = token.firmware_version();
+    let text = format!("{} {} firmware {firmware}", token.manufacturer_id(), token.model());
+    let words = text.split(|character: char| !character.is_ascii_graphic());
+    Ok(words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" "))
 }
 
 fn find_slot(module: &Pkcs11, settings: &TokenSettings) -> Result<(Slot, String), TokenError> {

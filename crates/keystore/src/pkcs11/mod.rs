@@ -151,6 +151,15 @@ impl Token {
         &self.settings.label
     }
 
+    /// The maker, model and firmware that the token reported at the last login. `None` while it isn't connected.
+    /// Never waits for the token.
+    pub fn description(&self) -> Option<String> {
+        match &self.connection.try_read().ok()?.state {
+            State::Up(connection) => Some(connection.description.clone()),
+            State::Down | State::PinRefused => None,
+        }
+    }
+
     /// Generates a key that can't leave the token. Fails if the token has a key with this id. It
     /// isn't repeated if the answer is lost, so use an id from the log, and ask
     /// [`Token::public_key`] after [`TokenError::KeyExists`].

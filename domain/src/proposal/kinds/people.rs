@@ -1,4 +1,4 @@
-//! Changes people, machines, governance, witnesses or the log's keys. Approvers read the present state and the new one.
+//! Changes people, machines, governance, witnesses, programs or the log's keys. Approvers read the present state and the new one.
 
 use super::{ApprovedProposal, Question};
 use crate::{
@@ -11,7 +11,10 @@ use crate::{
         charter::{describe_key, describe_person, governance, witnesses},
     },
 };
-use std::{collections::BTreeSet, fmt::Write as _};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt::Write as _,
+};
 
 impl Question for PeopleChange {
     fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
@@ -30,11 +33,11 @@ impl Question for PeopleChange {
 
     fn text(&self, state: &State, _: Names<'_>) -> String {
         let charter = state.charter.in_force();
-        charter.map_or_else(|_| self.name().to_owned(), |charter| describe(charter, self))
+        charter.map_or_else(|_| self.name().to_owned(), |charter| describe(state, charter, self))
     }
 }
 
-fn describe(charter: &CharterInForce, change: &PeopleChange) -> String {
+fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> String {
     match change {
         PeopleChange::Enrol(person) => {
             format!("ENROL         a person\n{}", describe_person(person))
@@ -87,6 +90,7 @@ fn describe(charter: &CharterInForce, change: &PeopleChange) -> String {
             let _ = write!(text, "from then on:\n{}", witnesses(&next));
             text
         }
+        PeopleChange::ChangePrograms { programs } => describe_programs(state, charter, programs),
         PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => format!(
             "CHANGE THE KEYS THAT SIGN THE LOG\ntoday:\n{}from then on:\n{}\
              The log gets a new name. Its outside witnesses and auditors need its new policy.\n",
@@ -94,6 +98,49 @@ fn describe(charter: &CharterInForce, change: &PeopleChange) -> String {
             describe_log_keys(log_key, log_key_ml_dsa_44)
         ),
     }
+}
+
+/// Lists the admitted programs with the number of signers that run them, and warns of signers that would get no work.
+fn describe_programs(
+    state: &State,
+    charter: &CharterInForce,
+    next: &BTreeMap<Digest, Label>,
+) -> String {
+    // A hacked signer could name another program every few seconds, so that each statement is out of date before it is
+    // signed. A quarantine stops that.
+    let signers = charter.signers.keys().filter_map(|id| state.signers.get(id));
+    let trusted: Vec<_> = signers.filter(|signer| signer.quarantine.is_none()).collect();
+    let running: Vec<Digest> =
+        trusted.iter().filter_map(|signer| Some(signer.running.as_ref()?.program)).collect();
+    let total = trusted.len();
+    let mut text = String::from("CHANGE WHICH PROGRAMS SIGNERS MAY RUN\n");
+    for (title, programs) in [("today", &charter.programs), ("from then on", next)] {
+        let _ = writeln!(text, "{title}:");
+        if programs.is_empty() {
+            text.push_str("  any program\n");
+        }
+        for (program, name) in programs {
+            let count = running.iter().filter(|other| *other == program).count();
+            let _ = writeln!(
+                text,
+                "  SHA-256 {program}\n    {name}, run by {count} of {total} signers"
+            );
+        }
+    }
+    let admitted = running.iter().filter(|program| next.contains_key(program)).count();
+    if next.is_empty() || admitted == total {
+        return text;
+    }
+    if admitted == 0 {
+        return text
+            + "WARNING: no signer runs one of these programs, so all payments will wait.\n";
+    }
+    let others = total.saturating_sub(admitted);
+    let _ = writeln!(
+        text,
+        "WARNING: {others} of {total} signers run none of these programs, and will get no new work."
+    );
+    text
 }
 
 fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> String {

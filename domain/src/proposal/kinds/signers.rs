@@ -6,7 +6,10 @@ use crate::{
     charter::{Command, Enrolment, Link, SignerChange, SignersChanged},
     decision::{Events, signers::enrol},
     key::Key,
-    statement::{Names, charter::cosignatures},
+    statement::{
+        Names,
+        charter::{cosignatures, describe_running},
+    },
 };
 use std::fmt::Write as _;
 
@@ -32,6 +35,9 @@ impl Question for SignerChange {
         // Writing to a String doesn't fail.
         if let Self::Enrol(Enrolment { label: Some(label), .. }) = self {
             let _ = writeln!(text, "Known as:     {label}");
+        }
+        if let Self::Enrol(Enrolment { running: Some(running), .. }) = self {
+            let _ = writeln!(text, "Says it runs: {}", describe_running(running));
         }
         if let Ok(charter) = state.charter.in_force()
             && let Ok(next) = charter.after_signers(self)
@@ -74,15 +80,14 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
 }
 
 fn enrolled(enrolment: &Enrolment) -> String {
-    let Enrolment { id, identity_key, sealing_key, link, label: _ } = enrolment;
+    let Enrolment { id, identity_key, sealing_key, link, label: _, running: _ } = enrolment;
     match link {
-        Link::Connected { tls_certificate_sha256, witness_key } => format!(
+        Link::Connected { witness_key } => format!(
             "ENROL A SIGNER that may hold keys, and cosigns the log\n\
              Signer:       {id}\n\
              Signs with:   {identity_key}\n\
              Cosigns with: {witness_key}\n\
-             Sealed to:    {sealing_key}\n\
-             Certificate:  SHA-256 {tls_certificate_sha256}\n"
+             Sealed to:    {sealing_key}\n"
         ),
         Link::Offline => format!(
             "ENROL AN OFFLINE SIGNER that may hold keys, and that custodians visit\n\

@@ -1,11 +1,13 @@
 //! The house's charter and policy.
 
 use super::{APPROVERS, ETH, LOG, LTC, MAKER, OFFICER, Side, World, key_of, shared, signer};
-use ed25519_dalek::SigningKey;
+use ed25519_dalek::{Signer as _, SigningKey};
 use strongroom_domain::{
-    Bytes,
+    Bytes, Command,
     charter::{CharterText, Enrolment, Role},
     policy::{Destination, Policy},
+    signer::{ProgramReport, Running},
+    statement,
 };
 use strongroom_store::ledger::{KeyName, LogKeys};
 
@@ -24,6 +26,15 @@ impl World {
         let keys = APPROVERS.map(|person| (person, key_of(person.0)));
         let approvers = keys.iter().map(|(person, key)| (*person, key));
         self.act(shared::founded(self.charter(), approvers)).await.unwrap();
+    }
+
+    /// Signer `n` says what it runs, and the server records that.
+    pub(crate) async fn report_program(&mut self, n: u8, running: Running, enclave: Option<Bytes>) {
+        let at = self.now();
+        let text = statement::program(LOG, signer(n), &running, at);
+        let signature = Bytes(key_of(signer(n).0).sign(text.as_bytes()).to_bytes().to_vec());
+        let report = ProgramReport { running, enclave, at, signature };
+        self.act(Command::ReachSigner { signer: signer(n), report }).await.unwrap();
     }
 
     fn charter(&self) -> CharterText {

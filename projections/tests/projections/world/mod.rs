@@ -157,6 +157,12 @@ impl World {
         Timestamp::from_micros(self.clock.load(Ordering::SeqCst))
     }
 
+    /// The server has reached this signer.
+    pub(crate) fn reach(&self, signer: SignerId) -> Command {
+        let report = shared::report(LOG, signer, self.now(), |text| sign(&key_of(signer.0), text));
+        Command::ReachSigner { signer, report }
+    }
+
     pub(crate) fn wait(&self, seconds: u64) {
         self.clock.fetch_add(seconds * 1_000_000, Ordering::SeqCst);
     }

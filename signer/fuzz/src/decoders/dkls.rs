@@ -7,6 +7,7 @@ use dkls23_secp256k1::{
 };
 use k256_of_dkls23::Secp256k1;
 use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
 use strongroom_signer::threshold::RoundError;
 
 #[allow(
@@ -47,4 +48,63 @@ pub(super) fn read(bytes: &[u8]) -> bool {
         accepts::<(Party, PublicKeyPackage)>(bytes),
     ]
     .contains(&true)
+}
+
+/// Changes one field of a message, so that it still decodes and reaches the protocol's checks.
+/// `change` consists of an operation, its operand and the path to the field.
+pub(super) fn with_changed_field(message: &[u8], change: &[u8]) -> Option<Vec<u8>> {
+    changed::<wire::Round3Message>(message, change)
+        .or_else(|| changed::<Vec<TransmitPhase1to2>>(message, change))
+        .or_else(|| changed::<Vec<TransmitPhase2to3<Secp256k1>>>(message, change))
+        .or_else(|| changed::<wire::Openings>(message, change))
+        .or_else(|| changed::<wire::SeedCommitment>(message, change))
+        .or_else(|| changed::<wire::Commitments>(message, change))
+        .or_else(|| changed::<wire::Round1Message>(message, change))
+}
+
+fn changed<T: Serialize + DeserializeOwned>(message: &[u8], change: &[u8]) -> Option<Vec<u8>> {
+    let [how, operand, path @ ..] = change else { return None };
+    let mut tree = serde_json::to_value(wire::decode::<T>(message, SENDER).ok()?).unwrap();
+    change_field(field_at(&mut tree, path), *how, *operand);
+    // Some types borrow their text, which only works with JSON as bytes.
+    let changed: T = serde_json::from_slice(&serde_json::to_vec(&tree).unwrap()).ok()?;
+    wire::encode(&changed).ok()
+}
+
+/// Each byte of the path selects a field of a struct or an element of a list.
+fn field_at<'a>(tree: &'a mut Value, path: &[u8]) -> &'a mut Value {
+    let Some((step, rest)) = path.split_first() else { return tree };
+    let step = usize::from(*step);
+    if let Some(length) = tree.as_array().map(Vec::len).filter(|length| *length > 0) {
+        return field_at(&mut tree[step % length], rest);
+    }
+    let name = tree.as_object().and_then(|fields| fields.keys().cycle().nth(step).cloned());
+    match name {
+        Some(name) => field_at(&mut tree[name], rest),
+        None => tree,
+    }
+}
+
+/// Scalars and points are strings of hexadecimal digits.
+fn change_field(field: &mut Value, how: u8, operand: u8) {
+    let index = usize::from(operand);
+    match (field, how % 4) {
+        (Value::Array(list), 0) => list.truncate(index),
+        (Value::Array(list), 1) => drop(list.pop()),
+        (Value::Array(list), 2) => list.extend(list.get(index).cloned()),
+        (Value::Array(list), _) => list.reverse(),
+        // The scalar 0 and the two encodings of the point at infinity.
+        (Value::String(digits), 0) => *digits = "0".repeat(digits.len()),
+        (Value::String(digits), 1) => "00".clone_into(digits),
+        // Another scalar or point. The first byte of a point is its sign.
+        (Value::String(digits), 2) => {
+            *digits = format!("{operand:02X}{}", digits.get(2..).unwrap_or(""));
+        }
+        (Value::String(digits), _) => {
+            *digits = format!("{}{operand:062X}", &digits[..digits.len().saturating_sub(62)]);
+        }
+        (Value::Bool(flag), _) => *flag = !*flag,
+        (number @ Value::Number(_), _) => *number = operand.into(),
+        (optional, _) => *optional = Value::Null,
+    }
 }

@@ -1,7 +1,33 @@
-//! Decodes a log entry with its payload and checks that each has one encoding.
+//! Decodes a log entry with its payload and checks that each has one encoding. Also decides its
+//! command in a recorded log, and reads snapshots of a signer's state.
 
-use strongroom_domain::{Recorded, State, decide};
+use std::sync::LazyLock;
+
+use strongroom_domain::{Recorded, SignerId, State, decide};
 use strongroom_ledger::{Chain, EntryRef, leaf_hash};
+use strongroom_signer::follower::{Follower, JournalState, Pinned, Replayed};
+
+/// The log from which the seeds of `entry` were taken.
+const LOG: &str = include_str!("../../../tests/life/log.jsonl");
+
+/// The state before each entry of [`LOG`], and after the last one.
+static STATES: LazyLock<Vec<State>> = LazyLock::new(|| {
+    let mut states = vec![State::default()];
+    for recorded in recorded_log() {
+        let mut state = states.last().unwrap().clone();
+        state.evolve(&recorded).unwrap();
+        states.push(state);
+    }
+    states
+});
+
+fn recorded_log() -> Vec<Recorded> {
+    let lines: Vec<_> = LOG.lines().map(str::as_bytes).collect();
+    let read = |pair: &[&[u8]]| {
+        Recorded::read(&EntryRef::parse(pair[0]).unwrap(), leaf_hash(pair[0]), pair[1]).unwrap()
+    };
+    lines.chunks(2).map(read).collect()
+}
 
 /// Reads two lines: the entry and its payload.
 pub(super) fn read(bytes: &[u8]) -> bool {
@@ -12,7 +38,30 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     assert_eq!(entry.encode().unwrap(), line);
     let Ok(read) = Recorded::read(&entry, leaf_hash(line), payload) else { return false };
     assert_eq!(Recorded::payload(&read.command, &read.events).unwrap(), payload);
-    // Signers decide every command again, so none may make them panic.
-    let _ = decide(&State::default(), read.command, read.time);
+    // Signers decide every command again, so none may make them panic. An empty state would refuse
+    // nearly all of them at the first rule.
+    let index = usize::try_from(entry.position.get() - 1).unwrap() % STATES.len();
+    let _ = decide(&STATES[index], read.command, read.time);
     true
+}
+
+/// A signer parses its snapshot before it has compared the hash, so the bytes can be any.
+pub(super) fn snapshot(bytes: &[u8]) -> bool {
+    serde_json::from_reader::<_, Replayed>(bytes).is_ok()
+}
+
+/// The content of a snapshot after [`LOG`], as a seed.
+pub fn snapshot_seed() -> Vec<u8> {
+    let log = recorded_log();
+    let copy = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(copy.path(), LOG).unwrap();
+    let pinned = Pinned {
+        genesis: log[0].head.leaf,
+        signer: SignerId(uuid::Uuid::from_u128(1)),
+        identity_key: [1; 32],
+        witness_key: [2; 32],
+    };
+    let now = log.last().unwrap().time;
+    let follower = Follower::open(copy.path(), JournalState::default(), pinned, now, None).unwrap();
+    serde_json::to_vec(follower.replayed().unwrap()).unwrap()
 }

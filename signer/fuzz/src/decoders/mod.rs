@@ -10,6 +10,7 @@
     reason = "it is of tests alone"
 )]
 
+mod codes;
 mod dkls;
 mod entries;
 mod envelopes;
@@ -34,6 +35,8 @@ pub const ALL: &[(&str, Decoder)] = &[
     ("reply", messages::reply),
     ("certificate", messages::certificate),
     ("entry", entries::read),
+    ("snapshot", entries::snapshot),
+    ("codes", codes::scan),
     ("copy", journals::copy),
     ("journal", journals::journal),
     ("letter", private_messages::open),
@@ -57,24 +60,25 @@ pub fn decoder(name: &str) -> Decoder {
     ALL.iter().find(|(candidate, _)| *candidate == name).expect("a decoder of this name").1
 }
 
+pub use codes::seeds as code_seeds;
+pub use entries::snapshot_seed;
 pub use frost::seeds as frost_seeds;
 pub use private_messages::seal as seal_letter;
 pub use rounds::{KINDS as ROUNDS, message as message_of_round, packages as public_packages};
 
-/// Changes a message as `patch` says. It consists of a position (2 bytes), an operation (overwrite,
-/// insert, truncate or repeat the rest) and the bytes for it.
+/// Changes a message as `patch` says. It consists of a position (3 bytes), an operation (overwrite,
+/// insert, truncate, repeat the rest or flip bits) and the bytes for it.
 fn patched(message: &[u8], patch: &[u8]) -> Vec<u8> {
-    let [high, low, how, rest @ ..] = patch else { return message.to_vec() };
+    let [high, middle, low, how, rest @ ..] = patch else { return message.to_vec() };
     let mut bytes = message.to_vec();
-    let place = usize::from(u16::from_be_bytes([*high, *low])).min(bytes.len());
-    match how % 4 {
-        0 => {
-            let end = place.saturating_add(rest.len()).min(bytes.len());
-            bytes[place..end].copy_from_slice(&rest[..end - place]);
-        }
+    let position = u32::from_be_bytes([0, *high, *middle, *low]);
+    let place = usize::try_from(position).unwrap() % (bytes.len() + 1);
+    match how % 5 {
+        0 => bytes[place..].iter_mut().zip(rest).for_each(|(byte, new)| *byte = *new),
         1 => drop(bytes.splice(place..place, rest.iter().copied())),
         2 => bytes.truncate(place),
-        _ => bytes.extend_from_within(place..),
+        3 => bytes.extend_from_within(place..),
+        _ => bytes[place..].iter_mut().zip(rest).for_each(|(byte, bits)| *byte ^= bits),
     }
     bytes
 }

@@ -25,14 +25,40 @@ use strongroom_signer::{
     },
 };
 
-/// Changes participant 2's message before it is delivered.
-type Tamper<'a> = &'a mut dyn FnMut(Vec<u8>) -> Vec<u8>;
+/// A receiver that waits for participant 2's message. Everything before that has been computed.
+pub struct PreparedReceiver {
+    /// The message that an honest participant 2 sends.
+    honest: Vec<u8>,
+    /// Returns whether the receiver accepted the message.
+    receive: Box<dyn FnOnce(Vec<u8>) -> bool>,
+}
+
+impl PreparedReceiver {
+    /// Delivers a message. The first byte of `change` selects what the rest is: the whole message,
+    /// a change of the honest one's bytes, or a change of one of its fields.
+    pub fn deliver(self, change: &[u8]) -> bool {
+        let Some((how, rest)) = change.split_first() else { return false };
+        let message = match how % 3 {
+            0 => Some(rest.to_vec()),
+            1 => Some(super::patched(&self.honest, rest)),
+            _ => super::dkls::with_changed_field(&self.honest, rest),
+        };
+        message.is_some_and(self.receive)
+    }
+}
 
 /// A kind of message: its protocol, its round, and whether it is a broadcast or private.
 pub struct Kind {
     pub name: &'static str,
-    deliver: fn(Place, Tamper<'_>) -> bool,
+    prepare: fn(Place) -> PreparedReceiver,
     place: Place,
+}
+
+impl Kind {
+    /// Runs the protocol up to this message.
+    pub fn prepare(&self) -> PreparedReceiver {
+        (self.prepare)(self.place)
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -54,8 +80,8 @@ const fn to_joiner(place: Place) -> Place {
     Place { receiver: 3, ..place }
 }
 
-const fn kind(name: &'static str, deliver: fn(Place, Tamper<'_>) -> bool, place: Place) -> Kind {
-    Kind { name, deliver, place }
+const fn kind(name: &'static str, prepare: fn(Place) -> PreparedReceiver, place: Place) -> Kind {
+    Kind { name, prepare, place }
 }
 
 pub const KINDS: &[Kind] = &[
@@ -85,14 +111,10 @@ pub const KINDS: &[Kind] = &[
     kind("ecdsa refresh 3, to one", dkls_repair, private(3)),
 ];
 
-/// The first byte selects the kind of message. If the second one is even, the rest replaces the
-/// message, otherwise it changes it.
+/// The first byte selects the kind of message, and the rest is for [`PreparedReceiver::deliver`].
 pub(super) fn deliver(bytes: &[u8]) -> bool {
-    let [which, how, rest @ ..] = bytes else { return false };
-    let kind = &KINDS[usize::from(*which) % KINDS.len()];
-    (kind.deliver)(kind.place, &mut |real| {
-        if how % 2 == 0 { rest.to_vec() } else { super::patched(&real, rest) }
-    })
+    let Some((which, change)) = bytes.split_first() else { return false };
+    KINDS[usize::from(*which) % KINDS.len()].prepare().deliver(change)
 }
 
 /// Returns an unchanged message of this kind, as a seed. Each is made once, because ECDSA's ceremonies take long.
@@ -102,13 +124,9 @@ pub(super) fn deliver(bytes: &[u8]) -> bool {
 pub fn message(kind: &Kind) -> Vec<u8> {
     static MADE: Mutex<BTreeMap<&str, Vec<u8>>> = Mutex::new(BTreeMap::new());
     let make = || {
-        let mut message = Vec::new();
-        let taken = (kind.deliver)(kind.place, &mut |real| {
-            message.clone_from(&real);
-            real
-        });
-        assert!(taken, "{}: the unchanged message was refused", kind.name);
-        message
+        let PreparedReceiver { honest, receive } = kind.prepare();
+        assert!(receive(honest.clone()), "{}: the unchanged message was refused", kind.name);
+        honest
     };
     MADE.lock().unwrap().entry(kind.name).or_insert_with(make).clone()
 }
@@ -120,66 +138,39 @@ enum Ended {
     Shares(Vec<Arc<dyn KeyShare>>),
     /// The broadcasts of all rounds.
     Signed(Vec<ByParticipant<Vec<u8>>>),
-    /// Whether the receiver accepted the changed message.
-    Delivered(bool),
+    Waiting(PreparedReceiver),
 }
 
-/// Runs all participants up to the message's round, changes it, and delivers it to one receiver.
-/// Without a place, runs them to the end.
-fn run(started: Started, place: Option<Place>, tamper: Tamper<'_>) -> Ended {
+/// Runs all participants up to the message's round. Without a place, runs them to the end.
+fn run(started: Started, place: Option<Place>) -> Ended {
     let mut participants: BTreeMap<u16, (Box<dyn Round>, Output)> = (1..).zip(started).collect();
     let mut history = Vec::new();
     for round in 1.. {
         let mut broadcasts = ByParticipant::new();
         let mut messages: BTreeMap<u16, ByParticipant<Secret>> = BTreeMap::new();
-        let mut waiting = Vec::new();
+        let mut waiting = BTreeMap::new();
         for (id, (round, output)) in participants {
             broadcasts.insert(id, output.broadcast);
             for (receiver, message) in output.private_messages {
                 messages.entry(receiver).or_default().insert(id, message);
             }
-            waiting.push((id, round));
+            waiting.insert(id, round);
         }
-        let now = place.filter(|place| place.round == round);
-        match now {
-            Some(place) if place.private => {
-                let mine = messages.get_mut(&place.receiver).unwrap();
-                let changed = tamper(mine[&2].expose().to_vec());
-                mine.insert(2, Secret::new(changed));
-            }
-            Some(_) => {
-                let changed = tamper(broadcasts[&2].clone());
-                broadcasts.insert(2, changed);
-            }
-            None => {}
+        if let Some(place) = place.filter(|place| place.round == round) {
+            let receiver = waiting.remove(&place.receiver).unwrap();
+            let private_messages = messages.remove(&place.receiver).unwrap_or_default();
+            return Ended::Waiting(delivery(receiver, place, broadcasts, private_messages));
         }
         participants = BTreeMap::new();
         let mut shares = Vec::new();
         let mut signed = ByParticipant::new();
-        let none = ByParticipant::new();
-        let silence = ByParticipant::new();
-        for (id, waiting) in waiting {
-            if now.is_some_and(|place| id != place.receiver) {
-                continue;
-            }
-            let private_messages = messages.get(&id).unwrap_or(&silence);
-            let silent = waiting.expected_senders().broadcasts.is_empty();
-            let broadcasts = if silent { &none } else { &broadcasts };
-            match waiting.finish(&Received { broadcasts, private_messages }) {
-                Ok(_) if now.is_some() => return Ended::Delivered(true),
+        for (id, receiver) in waiting {
+            match finish(receiver, &broadcasts, &messages.remove(&id).unwrap_or_default()) {
                 Ok(RoundOutcome::Continue(round, output)) => {
                     participants.insert(id, (round, output));
                 }
                 Ok(RoundOutcome::NewShare(share)) => shares.push(share),
                 Ok(RoundOutcome::PartialSignatures(bytes)) => drop(signed.insert(id, bytes)),
-                Err(error) if now.is_some() => {
-                    if let RoundError::Malformed(who) | RoundError::Culprit { culprit: who, .. } =
-                        &error
-                    {
-                        assert_eq!(*who, 2, "an honest participant is blamed: {error}");
-                    }
-                    return Ended::Delivered(false);
-                }
                 Err(error) => panic!("round {round}: {error}"),
             }
         }
@@ -195,9 +186,41 @@ fn run(started: Started, place: Option<Place>, tamper: Tamper<'_>) -> Ended {
     unreachable!()
 }
 
-fn accepts(started: Started, place: Place, tamper: Tamper<'_>) -> bool {
-    match run(started, Some(place), tamper) {
-        Ended::Delivered(taken) => taken,
+fn finish(
+    receiver: Box<dyn Round>,
+    broadcasts: &ByParticipant<Vec<u8>>,
+    private_messages: &ByParticipant<Secret>,
+) -> Result<RoundOutcome, RoundError> {
+    let none = ByParticipant::new();
+    let is_silent = receiver.expected_senders().broadcasts.is_empty();
+    let broadcasts = if is_silent { &none } else { broadcasts };
+    receiver.finish(&Received { broadcasts, private_messages })
+}
+
+fn delivery(
+    receiver: Box<dyn Round>,
+    place: Place,
+    mut broadcasts: ByParticipant<Vec<u8>>,
+    mut private_messages: ByParticipant<Secret>,
+) -> PreparedReceiver {
+    let honest =
+        if place.private { private_messages[&2].expose().to_vec() } else { broadcasts[&2].clone() };
+    let receive = move |message| {
+        if place.private {
+            private_messages.insert(2, Secret::new(message));
+        } else {
+            broadcasts.insert(2, message);
+        }
+        let Err(error) = finish(receiver, &broadcasts, &private_messages) else { return true };
+        assert_eq!(error.culprit().unwrap_or(2), 2, "an honest participant is blamed: {error}");
+        false
+    };
+    PreparedReceiver { honest, receive: Box::new(receive) }
+}
+
+fn run_until(started: Started, place: Place) -> PreparedReceiver {
+    match run(started, Some(place)) {
+        Ended::Waiting(delivery) => delivery,
         Ended::Shares(_) | Ended::Signed(_) => panic!("over before round {}", place.round),
     }
 }
@@ -213,23 +236,23 @@ fn started_ceremony(protocol: &dyn ThresholdProtocol, count: u16) -> Started {
     (1..=count).map(begin).collect()
 }
 
-fn taproot_generation(place: Place, tamper: Tamper<'_>) -> bool {
-    accepts(started_ceremony(&TAPROOT, 2), place, tamper)
+fn taproot_generation(place: Place) -> PreparedReceiver {
+    run_until(started_ceremony(&TAPROOT, 2), place)
 }
 
-fn ed25519_generation(place: Place, tamper: Tamper<'_>) -> bool {
-    accepts(started_ceremony(&ED25519, 2), place, tamper)
+fn ed25519_generation(place: Place) -> PreparedReceiver {
+    run_until(started_ceremony(&ED25519, 2), place)
 }
 
-fn dkls_generation(place: Place, tamper: Tamper<'_>) -> bool {
-    accepts(started_ceremony(&Dkls23, 2), place, tamper)
+fn dkls_generation(place: Place) -> PreparedReceiver {
+    run_until(started_ceremony(&Dkls23, 2), place)
 }
 
 /// Runs an honest ceremony.
 fn shares(protocol: &dyn ThresholdProtocol, count: u16) -> Vec<Arc<dyn KeyShare>> {
-    match run(started_ceremony(protocol, count), None, &mut |bytes| bytes) {
+    match run(started_ceremony(protocol, count), None) {
         Ended::Shares(shares) => shares,
-        Ended::Signed(_) | Ended::Delivered(_) => panic!("a ceremony without shares"),
+        Ended::Signed(_) | Ended::Waiting(_) => panic!("a ceremony without shares"),
     }
 }
 
@@ -254,43 +277,42 @@ fn signing(
     shares: &[Arc<dyn KeyShare>],
     path: Option<KeyPath>,
     place: Place,
-    tamper: Tamper<'_>,
-) -> bool {
+) -> PreparedReceiver {
     let payloads = vec![SigningPayload { path, message: vec![7; 32] }];
     let session = SigningSession { id: [9; 32], signers: [1, 2].into(), payloads };
     let begin = |share: &Arc<dyn KeyShare>| share.start_signing(&session).unwrap();
     let started = shares.iter().take(2).map(begin).collect();
     let last = if protocol == Protocol::Dkls23Secp256k1 { 3 } else { 2 };
     if place.round < last {
-        return accepts(started, place, tamper);
+        return run_until(started, place);
     }
-    let Ended::Signed(mut rounds) = run(started, None, &mut |bytes| bytes) else { panic!() };
-    let partial = rounds.last_mut().unwrap().get_mut(&2).unwrap();
-    *partial = tamper(partial.clone());
+    let Ended::Signed(mut rounds) = run(started, None) else { panic!() };
+    let honest = rounds.last().unwrap()[&2].clone();
     let key = shares[0].public_key();
     let package = shares[0].public_key_package();
-    let public = PublicKey { protocol, key: &key, package: &package };
-    match combine(public, &session.payloads, &rounds) {
-        Ok(_) => true,
-        Err(CombineError::Culprit { participant, .. }) => {
-            assert_eq!(participant, 2, "an honest participant is blamed");
-            false
+    let receive = move |message| {
+        rounds.last_mut().unwrap().insert(2, message);
+        let public = PublicKey { protocol, key: &key, package: &package };
+        let combined = combine(public, &session.payloads, &rounds);
+        if let Err(CombineError::Culprit { participant, .. }) = &combined {
+            assert_eq!(*participant, 2, "an honest participant is blamed");
         }
-        Err(_) => false,
-    }
+        combined.is_ok()
+    };
+    PreparedReceiver { honest, receive: Box::new(receive) }
 }
 
-fn frost_signing(place: Place, tamper: Tamper<'_>) -> bool {
+fn frost_signing(place: Place) -> PreparedReceiver {
     let path = Some(KeyPath { change: 0, index: 0 });
-    signing(Protocol::FrostSecp256k1Tr, &FROST, path, place, tamper)
+    signing(Protocol::FrostSecp256k1Tr, &FROST, path, place)
 }
 
-fn ed25519_signing(place: Place, tamper: Tamper<'_>) -> bool {
-    signing(Protocol::FrostEd25519, &ED, None, place, tamper)
+fn ed25519_signing(place: Place) -> PreparedReceiver {
+    signing(Protocol::FrostEd25519, &ED, None, place)
 }
 
-fn dkls_signing(place: Place, tamper: Tamper<'_>) -> bool {
-    signing(Protocol::Dkls23Secp256k1, &DKLS, None, place, tamper)
+fn dkls_signing(place: Place) -> PreparedReceiver {
+    signing(Protocol::Dkls23Secp256k1, &DKLS, None, place)
 }
 
 /// Participants after those with a share in `held` join the key.
@@ -299,8 +321,7 @@ fn change(
     held: &[Arc<dyn KeyShare>],
     count: u16,
     place: Place,
-    tamper: Tamper<'_>,
-) -> bool {
+) -> PreparedReceiver {
     let package = held[0].public_key_package();
     let joining = (held.len() < usize::from(count)).then_some(count);
     let helpers: BTreeSet<u16> = if joining.is_some() { [1, 2].into() } else { [].into() };
@@ -311,17 +332,17 @@ fn change(
         let input = own.as_ref().map_or(joining, CeremonyInput::Share);
         protocol.start_ceremony(input, &plan).unwrap()
     };
-    accepts((1..=count).map(begin).collect(), place, tamper)
+    run_until((1..=count).map(begin).collect(), place)
 }
 
-fn frost_refresh(place: Place, tamper: Tamper<'_>) -> bool {
-    change(&TAPROOT, &FROST, 3, place, tamper)
+fn frost_refresh(place: Place) -> PreparedReceiver {
+    change(&TAPROOT, &FROST, 3, place)
 }
 
-fn frost_repair(place: Place, tamper: Tamper<'_>) -> bool {
-    change(&TAPROOT, &FROST[..2], 3, place, tamper)
+fn frost_repair(place: Place) -> PreparedReceiver {
+    change(&TAPROOT, &FROST[..2], 3, place)
 }
 
-fn dkls_repair(place: Place, tamper: Tamper<'_>) -> bool {
-    change(&Dkls23, &DKLS, 3, place, tamper)
+fn dkls_repair(place: Place) -> PreparedReceiver {
+    change(&Dkls23, &DKLS, 3, place)
 }

@@ -1,10 +1,11 @@
-//! Parses descriptors, key expressions and addresses, and checks that writing them loses nothing.
+//! Parses descriptors, key expressions, addresses and pins, and checks that writing them loses nothing.
 
 use strongroom_chains::{
     bitcoin::multisig::{Descriptor, KeyExpression},
     parse_address,
 };
-use strongroom_domain::{Network, SignerId};
+use strongroom_domain::{Network, SignerId, charter::LogPin};
+use strongroom_signer::offline::SpendProofStatement;
 
 pub(super) fn read(bytes: &[u8]) -> bool {
     let Ok(text) = std::str::from_utf8(bytes) else { return false };
@@ -19,6 +20,14 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     }
     if let Ok(read) = text.parse::<SignerId>() {
         assert_eq!(read.to_string().parse::<SignerId>().as_ref(), Ok(&read));
+    }
+    if let Ok(pin) = text.parse::<LogPin>() {
+        assert_eq!(pin.to_string(), text);
+        taken = true;
+    }
+    if let Ok(read) = text.parse::<SpendProofStatement>() {
+        assert_eq!(read.statement.trim_end(), text.trim_end());
+        taken = true;
     }
     for network in Network::ALL {
         if let Ok(address) = parse_address(network, text) {

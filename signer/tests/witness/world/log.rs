@@ -92,10 +92,10 @@ pub(super) fn found(me: &strongroom_signer::identity::Enrolment) -> Command {
         identity_key: me.identity_key.parse().unwrap(),
         sealing_key: me.sealing_key.parse().unwrap(),
         link: me.link.as_ref().map_or(Link::Offline, |link| Link::Connected {
-            tls_certificate_sha256: link.tls_certificate_sha256.parse().unwrap(),
             witness_key: link.witness_key.parse().unwrap(),
         }),
         label: None,
+        running: None,
     };
     let policy = Policy { proposal_lifetime_s: 86_400, ..super::cold::policy() };
     let mut charter =

@@ -4,7 +4,11 @@
 use ed25519_dalek::SigningKey;
 use serde_json::{Value, json};
 use std::time::SystemTime;
-use strongroom_domain::{Bytes, LogId, PersonId, SignerId, signer::Visited, statement};
+use strongroom_domain::{
+    Bytes, Digest, LogId, PersonId, SignerId,
+    signer::{Running, Visited},
+    statement,
+};
 use strongroom_signer_connection::codes::{Codes, Content, Scan};
 use strongroom_tests::browser::{Browser, Key, Window};
 use strongroom_tests::deployment::Desk;
@@ -100,6 +104,7 @@ fn codes_of_a_visit(desk: &Desk) -> String {
         at: SystemTime::now().into(),
         custodians: custodians.into(),
         seal: label("004417"),
+        running: Running { program: Digest([1; 32]), hsm: None },
         answers: Vec::new(),
         signature: Bytes::default(),
     };

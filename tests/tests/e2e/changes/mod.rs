@@ -145,7 +145,6 @@ impl House {
             "id": value("signer"),
             "identity_key": value("identity_key"),
             "sealing_key": value("sealing_key"),
-            "tls_certificate_sha256": value("tls_certificate_sha256"),
             "witness_key": value("witness_key"),
         }}}});
         let answer = strongroom.desk.initiator().post("/proposals", &change).ok();

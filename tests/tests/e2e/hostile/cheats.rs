@@ -90,3 +90,32 @@ fn a_cheating_holder_gets_no_second_session() {
     answers("ecdsa-session-with-cheat-after-restart", &again);
     world.goes_on();
 }
+
+/// Each check that runs before the ban would reveal another bit.
+#[test]
+fn a_cheater_is_checked_in_only_one_of_parallel_sessions() {
+    let root = tempfile::tempdir().unwrap();
+    let mut world = World::found(root.path(), clock());
+    world.payer = Some(world.custody(Network::LITECOIN_REGTEST));
+    let protocol = Protocol::Dkls23Secp256k1;
+    let custody = world.custody_of(Network::ETHEREUM_DEV, protocol, &HOLDERS, &SIGNERS);
+    let transfers = [(); 2].map(|()| custody.honest(&mut world.forge).intent.transfer);
+    let session = &Bytes(vec![1; 16]);
+    let orders = transfers.map(|transfer| {
+        let work = Work::Attempt { transfer, attempt: 1 };
+        let (messages, others) =
+            world.round(&SIGNERS, work, session, 1, &ProtocolMessages::default());
+        assert!(others.is_empty(), "{others:?}");
+        let mut bent = world.messages_for(HONEST, &messages);
+        bent.private_messages[0] = cheated(&world, work, session, &bent.private_messages[0]);
+        (world.reader(HONEST), work, bent)
+    });
+    let replies = std::thread::scope(|scope| {
+        let threads = orders.map(|(mut link, work, bent)| {
+            scope.spawn(move || step(&mut link, work, session, 2, bent))
+        });
+        threads.map(|thread| thread.join().unwrap())
+    });
+    let failed_checks = replies.iter().filter(|reply| matches!(reply, Reply::Corrupt { .. }));
+    assert_eq!(failed_checks.count(), 1, "{replies:?}");
+}

@@ -10,13 +10,15 @@ use strongroom_domain::charter::{CharterText, Enrolment, Person, Role};
 use strongroom_domain::policy::{Destination, Policy};
 use strongroom_domain::proposal::{Approved, Proposal, ProposalEvent};
 use strongroom_domain::protocol::{LogEntry, Order};
+use strongroom_domain::signer::ProgramReport;
 use strongroom_domain::statement::{self, Answer};
 use strongroom_domain::transfer::{MoveRequested, TransferEvent};
 use strongroom_domain::{
-    Address, Command, Digest, Event, Head, Network, PersonId, ProposalId, Recorded, State, Stream,
-    Timestamp, decide, proposal_context,
+    Address, Bytes, Command, Digest, Event, Head, LogId, Network, PersonId, ProposalId, Recorded,
+    SignerId, State, Stream, Timestamp, decide, proposal_context,
 };
 use strongroom_ledger::{EntryRef, Note, Payload, Position, leaf_hash};
+use strongroom_signer::identity::Identity;
 use uuid::Uuid;
 
 use super::founding::{self, evidence, label, public};
@@ -49,6 +51,8 @@ pub(super) struct People {
 #[derive(Clone)]
 pub(super) struct Forge {
     pub(super) people: Arc<People>,
+    /// The connected signers' keys, to write the reports that they would give at any time.
+    pub(super) identities: BTreeMap<SignerId, Arc<Identity>>,
     pub(super) state: State,
     pub(super) entries: Vec<LogEntry>,
     /// The time of the next entry.
@@ -141,13 +145,30 @@ impl Forge {
         let charter = people.charter(signers);
         let approvers = people.approvers.iter().map(|approver| (approver.id, &approver.key));
         let founded = founding::founded(charter, approvers);
-        let mut forge = Self { people, state: State::default(), entries: Vec::new(), time };
+        let mut forge = Self {
+            people,
+            identities: BTreeMap::new(),
+            state: State::default(),
+            entries: Vec::new(),
+            time,
+        };
         forge.run(founded);
         forge
     }
 
     pub(super) fn head(&self) -> Head {
         self.state.head
+    }
+
+    /// The signer's report of its program, for this log and the time of the next entry.
+    pub(super) fn report(&self, signer: SignerId) -> ProgramReport {
+        self.report_for(self.people.notary.log, signer)
+    }
+
+    pub(super) fn report_for(&self, log: LogId, signer: SignerId) -> ProgramReport {
+        let identity = &self.identities[&signer];
+        let sign_text = |text: &str| Bytes(identity.sign_statement(text.as_bytes()).to_vec());
+        founding::report(log, signer, self.time, sign_text)
     }
 
     /// The leaf hash of entry 1.

@@ -12,10 +12,10 @@ use strongroom_domain::policy::{
 };
 use strongroom_domain::proposal::{ReleaseSigner, Subject, Unfreeze};
 use strongroom_domain::protocol::LogEntry;
-use strongroom_domain::signer::{Quarantined, Released, SignerEvent};
+use strongroom_domain::signer::{ProgramReport, Quarantined, Reached, Released, SignerEvent};
 use strongroom_domain::{
-    Address, Amount, Command, FreezeId, Network, PersonId, ProposalId, SignerId, Spends, Stream,
-    Timestamp,
+    Address, Amount, Command, Digest, FreezeId, LogId, Network, PersonId, ProposalId, SignerId,
+    Spends, Stream, Timestamp,
 };
 use uuid::Uuid;
 
@@ -324,6 +324,52 @@ fn signers_stop_if_the_server_loosens_the_policy() {
     let root = tempfile::tempdir().unwrap();
     let (world, custody, _) = governed(root.path(), clock());
     tell_in(world, &custody, loosened());
+}
+
+fn force_report(forge: &mut Forge, signer: SignerId, report: ProgramReport) {
+    let reached = SignerEvent::from(Reached { report: report.clone() });
+    forge.force(Command::ReachSigner { signer, report }, Stream::Signer(signer), reached);
+}
+
+#[test]
+fn signers_stop_if_the_server_lies_about_programs() {
+    let root = tempfile::tempdir().unwrap();
+    let (world, custody, _) = governed(root.path(), clock());
+    let lies: Vec<(&str, Lie)> = vec![
+        ("rule-report-a-minute-old", |f, c| {
+            let before = f.head();
+            let time = Timestamp::from_micros(f.time.micros() - 60_000_000);
+            let report = Forge { time, ..f.clone() }.report(c.signers[1]);
+            force_report(f, c.signers[1], report);
+            written(f, before)
+        }),
+        ("rule-report-of-another-signer", |f, c| {
+            let before = f.head();
+            let report = f.report(c.signers[0]);
+            force_report(f, c.signers[1], report);
+            written(f, before)
+        }),
+        ("rule-report-for-another-log", |f, c| {
+            let before = f.head();
+            let report = f.report_for(LogId(Uuid::now_v7()), c.signers[1]);
+            force_report(f, c.signers[1], report);
+            written(f, before)
+        }),
+        ("rule-attempt-by-program-not-admitted", |f, c| {
+            let before = f.head();
+            let coin = c.fund(f);
+            let request = c.ask_and_approve(f);
+            let (attempt, spends) = c.honest_attempt(f, &request, &coin);
+            let transfer = request.intent.transfer;
+            let command = Command::AuthoriseAttempt { transfer, attempt, spends };
+            let events = f.decide(command.clone());
+            let programs = [(Digest([9; 32]), label("another release"))].into();
+            agree(f, Subject::People(PeopleChange::ChangePrograms { programs }));
+            f.write(command, events);
+            written(f, before)
+        }),
+    ];
+    tell_in(world, &custody, lies);
 }
 
 /// Both are valid by the log. The signer decides by its own clock and by when it received the

@@ -8,17 +8,15 @@ use std::{
 };
 
 use rustls::{
-    ClientConfig, ClientConnection, RootCertStore, StreamOwned,
-    crypto::ring,
-    pki_types::{CertificateDer, PrivatePkcs8KeyDer, pem::PemObject as _},
-    version::TLS13,
+    ClientConnection, SignatureScheme, StreamOwned, client::ResolvesClientCert, sign::CertifiedKey,
 };
 use strongroom_domain::{
     Head, KeyId, TransferId,
+    charter::TlsPublicKey,
     protocol::{LogEntry, Order, Reply, Work},
 };
-use strongroom_server::data_directory::TlsIdentity;
 use strongroom_signer::order::Signer;
+use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting};
 use strongroom_tests::deployment::SignerProcess;
 
 use super::{forge::Forge, offline::Unlocked};
@@ -36,6 +34,24 @@ pub(super) fn commit(transfer: TransferId, attempt: u32) -> Order {
 
 /// Longer than any order takes.
 const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Agrees to raw public keys, and then shows none.
+#[derive(Debug)]
+struct NoClientKey;
+
+impl ResolvesClientCert for NoClientKey {
+    fn resolve(&self, _: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        None
+    }
+
+    fn only_raw_public_keys(&self) -> bool {
+        true
+    }
+
+    fn has_certs(&self) -> bool {
+        false
+    }
+}
 
 pub(crate) struct Link(Way);
 
@@ -65,27 +81,17 @@ impl Link {
         }
     }
 
-    /// `None` connects without a client certificate.
-    pub(crate) fn open(signer: &SignerProcess, identity: Option<&TlsIdentity>) -> Self {
-        let mut roots = RootCertStore::empty();
-        roots
-            .add(CertificateDer::from_pem_slice(signer.certificate().as_bytes()).unwrap())
-            .unwrap();
-        let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
-            .with_protocol_versions(&[&TLS13])
-            .unwrap()
-            .with_root_certificates(roots);
-        let config = match identity {
-            Some(identity) => {
-                let key = PrivatePkcs8KeyDer::from(identity.key.expose().to_vec());
-                let chain = vec![CertificateDer::from(identity.certificate.clone())];
-                config.with_client_auth_cert(chain, key.into()).unwrap()
-            }
-            None => config.with_no_client_auth(),
-        };
+    /// `None` connects without showing a key.
+    pub(crate) fn open(signer: &SignerProcess, identity: Option<&TlsKey>) -> Self {
+        let signer_key: TlsPublicKey = signer.identity_key().parse().unwrap();
+        let unused_key = TlsKey::from_seed(&[0; 32]);
+        let mut config = connecting(identity.unwrap_or(&unused_key), signer_key.0).unwrap();
+        if identity.is_none() {
+            config.client_auth_cert_resolver = Arc::new(NoClientKey);
+        }
         let socket = TcpStream::connect(("127.0.0.1", signer.port)).unwrap();
         socket.set_read_timeout(Some(TIMEOUT)).unwrap();
-        let name = "strongroom-signer".try_into().unwrap();
+        let name = TLS_NAME.try_into().unwrap();
         let connection = ClientConnection::new(Arc::new(config), name).unwrap();
         Self(Way::Connected(Box::new(StreamOwned::new(connection, socket))))
     }

@@ -386,7 +386,8 @@ fn a_long_push_is_written_to_disk_in_parts() {
     let reason = "x".repeat(200_000);
     for _ in 0..8 {
         let signer = world.id(1);
-        world.forge.run(Command::ReachSigner { signer });
+        let report = world.forge.report(signer);
+        world.forge.run(Command::ReachSigner { signer, report });
         world.forge.run(Command::LoseSigner { signer, reason: reason.clone() });
     }
     drop(world.reader(0));

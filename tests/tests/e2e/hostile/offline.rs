@@ -64,6 +64,7 @@ impl OfflineMachine {
             sealing_key: made.sealing_key.parse().unwrap(),
             link: Link::Offline,
             label: None,
+            running: None,
         };
         let settings = env::var(TOKEN).ok().map(|text| toml::from_str(&text).unwrap());
         let stores = KeyStores::open(folder.path(), settings.as_ref(), None).unwrap();

@@ -8,11 +8,8 @@ use std::{
     sync::Arc,
 };
 
-use rcgen::{CertifiedKey, generate_simple_self_signed};
 use strongroom_domain::{Digest, SignerId, charter};
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::Secret;
-use strongroom_server::data_directory::TlsIdentity;
 use strongroom_signer::{
     identity::{self, Identity},
     journal::Journal,
@@ -20,6 +17,7 @@ use strongroom_signer::{
     order::{Signer, SignerParts},
     transport::PinnedServers,
 };
+use strongroom_signer_connection::TlsKey;
 use strongroom_tests::{
     custodian::quick_key,
     deployment::{Programs, SignerProcess},
@@ -47,12 +45,9 @@ pub(super) fn open(data: &Path, genesis: Digest, stores: KeyStores) -> Signer {
     Signer::open(SignerParts { identity, sealer, directory, token, vault, genesis, clock }).unwrap()
 }
 
-/// The server's TLS key, and the only certificate that signers' processes accept.
-pub(super) fn server_identity() -> TlsIdentity {
-    let CertifiedKey { cert, signing_key } =
-        generate_simple_self_signed(vec!["strongroom".to_owned()]).unwrap();
-    let key = Secret::new(signing_key.serialize_der());
-    TlsIdentity { certificate: cert.der().to_vec(), key }
+/// The server's TLS key, the only one that signers' processes accept.
+pub(super) fn server_identity() -> TlsKey {
+    TlsKey::from_seed(&rand::random())
 }
 
 /// A signer with a network. It may be stopped.
@@ -61,6 +56,7 @@ pub(super) struct ConnectedSigner {
     number: usize,
     pub(super) data: PathBuf,
     pub(super) enrolment: charter::Enrolment,
+    pub(super) identity: Arc<Identity>,
     host: Host,
 }
 
@@ -79,18 +75,24 @@ impl ConnectedSigner {
             id: SignerId(made.signer),
             identity_key: made.identity_key.parse().unwrap(),
             sealing_key: made.sealing_key.parse().unwrap(),
-            link: charter::Link::Connected {
-                tls_certificate_sha256: link.tls_certificate_sha256.parse().unwrap(),
-                witness_key: link.witness_key.parse().unwrap(),
-            },
+            link: charter::Link::Connected { witness_key: link.witness_key.parse().unwrap() },
             label: None,
+            running: None,
         };
-        Self { root: root.to_owned(), number, data, enrolment, host: Host::TestProgram(None) }
+        let identity = Arc::new(Identity::open_under(&data, &quick_key()).unwrap().0);
+        Self {
+            root: root.to_owned(),
+            number,
+            data,
+            enrolment,
+            identity,
+            host: Host::TestProgram(None),
+        }
     }
 
     /// Configures the genesis entry of the log that the signer will follow, and its server.
-    pub(super) fn pin(&self, genesis: Digest, server: &TlsIdentity) {
-        PinnedServers::new(&self.data).replace(Digest::of(&server.certificate)).unwrap();
+    pub(super) fn pin(&self, genesis: Digest, server: &TlsKey) {
+        PinnedServers::new(&self.data).replace(charter::TlsPublicKey(server.public_key())).unwrap();
         std::fs::write(self.data.join("genesis"), format!("{genesis}\n")).unwrap();
     }
 
@@ -144,7 +146,7 @@ impl ConnectedSigner {
         }
     }
 
-    pub(super) fn link(&self, identity: &TlsIdentity) -> Link {
+    pub(super) fn link(&self, identity: &TlsKey) -> Link {
         match &self.host {
             Host::Process(process) => Link::open(process, Some(identity)),
             Host::TestProgram(signer) => Link::call(signer.as_ref().expect("a running signer")),

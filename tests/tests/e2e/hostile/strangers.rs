@@ -22,10 +22,10 @@ fn only_the_configured_server_gets_an_answer() {
     let custody = world.custody(Network::LITECOIN_REGTEST);
     world.signers[0].move_to_process();
     let answered = Link::open(world.signers[0].process(), None).exchange(STATUS);
-    silent("wire-nobodys-certificate", answered.is_err());
+    silent("wire-nobodys-key", answered.is_err());
     world.pays(&custody);
     let answered = Link::open(world.signers[0].process(), Some(&other)).exchange(STATUS);
-    silent("wire-strangers-certificate", answered.is_err());
+    silent("wire-strangers-key", answered.is_err());
     world.pays(&custody);
     let mut plain = TcpStream::connect(("127.0.0.1", world.signers[0].process().port)).unwrap();
     plain.write_all(STATUS).unwrap();

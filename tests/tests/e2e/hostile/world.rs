@@ -14,7 +14,7 @@ use strongroom_domain::{
     transfer::AttemptSigned,
     wallet::{AddressDerived, Tier},
 };
-use strongroom_server::data_directory::TlsIdentity;
+use strongroom_signer_connection::TlsKey;
 use uuid::Uuid;
 
 use super::{
@@ -38,7 +38,7 @@ pub(super) struct World {
     offline: OfflineMachine,
     /// The signers that hold the keys of multisig wallets.
     pub(super) cosigners: [usize; 2],
-    pub(super) identity: TlsIdentity,
+    pub(super) identity: TlsKey,
     pub(super) forge: Forge,
     /// Pays after each case that is tried with another key.
     pub(super) payer: Option<Custody>,
@@ -53,10 +53,13 @@ impl World {
             (1..=OFFLINE).map(|number| ConnectedSigner::init(&root, number)).collect();
         let offline = OfflineMachine::init();
         let enrolled = signers.iter().map(|signer| &signer.enrolment).chain([&offline.enrolment]);
-        let forge = Forge::found(enrolled.cloned().collect(), time);
+        let mut forge = Forge::found(enrolled.cloned().collect(), time);
         for signer in &mut signers {
             signer.pin(forge.genesis(), &identity);
             signer.start();
+        }
+        for signer in &signers {
+            forge.identities.insert(signer.enrolment.id, std::sync::Arc::clone(&signer.identity));
         }
         Self { signers, offline, cosigners: [0, 1], identity, forge, payer: None }
     }

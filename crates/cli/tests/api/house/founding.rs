@@ -186,8 +186,6 @@ fn enrolment(number: usize, id: &str) -> String {
         "name": format!("signer-{number}"),
         "identity_key": hex::encode(seeded(seed).verifying_key().to_bytes()),
         "sealing_key": "11".repeat(32),
-        "tls_certificate": "not read here",
-        "tls_certificate_sha256": "22".repeat(32),
         "witness_key": hex::encode(seeded(seed + 50).verifying_key().to_bytes()),
     })
     .to_string()

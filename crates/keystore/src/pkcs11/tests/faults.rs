@@ -355,6 +355,19 @@ fn a_hanging_token_is_unavailable_until_it_answers_again() {
 }
 
 #[test]
+fn only_a_connected_token_describes_itself() {
+    with_token("faults::only_a_connected_token_describes_itself", |home| {
+        let token = open(home);
+        // PKCS#11 pads these names with spaces, which a label in the log must not have.
+        let description = token.description().unwrap();
+        assert!(description.starts_with("SoftHSM project SoftHSM v2 firmware 2."), "{description}");
+        // A call that hangs while it reconnects holds this lock.
+        let _reconnecting = token.connection.write().unwrap();
+        assert_eq!(token.description(), None);
+    });
+}
+
+#[test]
 fn keep_alive_replaces_dead_sessions() {
     with_token("faults::keep_alive_replaces_dead_sessions", |home| {
         let token = open(home);

@@ -84,8 +84,8 @@ pub(super) const GROUPS: &[Group] = &[
         "witness-anything-before-resumption-that-was-agreed" => Refused(LogResumption), "anything before the resumption that was agreed";
     },
     group! { "wire", "Bytes that are no order, from who has the server's key":
-        "wire-nobodys-certificate" => Silent, "a connection without a client certificate";
-        "wire-strangers-certificate" => Silent, "a connection with another server's certificate";
+        "wire-nobodys-key" => Silent, "a connection without a client's key";
+        "wire-strangers-key" => Silent, "a connection with another server's key";
         "wire-no-tls" => Silent, "a connection without TLS";
         "wire-frame-too-long" => Silent, "a frame of a byte more than 16 MiB";
         "wire-frame-of-4-gib" => Silent, "a frame of 4 GiB";

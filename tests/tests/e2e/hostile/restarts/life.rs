@@ -12,7 +12,7 @@ use strongroom_domain::{
     signer::Quarantined,
     wallet::Tier,
 };
-use strongroom_server::data_directory::TlsIdentity;
+use strongroom_signer_connection::TlsKey;
 use strongroom_tests::logged::events;
 use uuid::Uuid;
 
@@ -66,7 +66,8 @@ fn whole_life(world: &mut World) -> Custody {
     let halted = Halted { person: world.forge.people.officer, reason: "theft".to_owned() };
     world.forge.run(Command::HaltKey { key: token.key, halted });
     let signer = world.id(HSM);
-    world.forge.run(Command::ReachSigner { signer });
+    let report = world.forge.report(signer);
+    world.forge.run(Command::ReachSigner { signer, report });
     world.forge.run(Command::LoseSigner { signer, reason: "no answer".to_owned() });
     let quarantined =
         Quarantined { person: world.forge.people.officer, reason: "it was opened".to_owned() };
@@ -115,7 +116,7 @@ fn rotate_away(world: &mut World, successor: &Custody) {
 /// A signer that reads the log from its first entry and is killed after every third.
 struct Reader<'a> {
     signer: &'a mut ConnectedSigner,
-    identity: &'a TlsIdentity,
+    identity: &'a TlsKey,
     forge: &'a Forge,
     cosigned: u64,
     restarts: usize,

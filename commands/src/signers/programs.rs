@@ -1,0 +1,90 @@
+//! Records what each signer runs, and finds the signers whose program the quorum has not admitted.
+
+use super::{Signers, peer::Peer};
+use crate::{
+    Bus, Request,
+    worker::{Next, Wait},
+};
+use std::collections::BTreeMap;
+use strongroom_domain::{
+    Actor, Command, Digest, SignerId, State,
+    charter::Role,
+    check_programs,
+    signer::{ProgramReport, Reach},
+};
+
+/// What an alarm about a program tells people to do.
+pub(crate) const ADMIT_OR_UPDATE: &str =
+    "install an admitted program, or propose to admit this one (docs/operate/programs.md)";
+
+/// What the server has heard of a signer's program. The log may not have it yet.
+#[derive(Default)]
+pub(super) struct HeardProgram {
+    pub(super) program: Option<Digest>,
+    /// The reason why the log lacks the signer's last report.
+    pub(super) problem: Option<String>,
+}
+
+/// Records that the signer is connected and what it runs, unless the log says so already. If that fails, the signer
+/// stays connected, because it is still a witness. Its next report is tried again.
+pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<ProgramReport>) {
+    let signer = peer.signer;
+    let problem = match report {
+        None => Some("it sent none".to_owned()),
+        Some(report) if bus.read(|state| is_recorded(state, signer, &report)) => None,
+        Some(report) => {
+            let request = Request::new(Command::ReachSigner { signer, report }, Actor::Saga);
+            bus.execute(request).await.err().map(|error| error.to_string())
+        }
+    };
+    peer.heard_program().problem = problem;
+}
+
+fn is_recorded(state: &State, id: SignerId, report: &ProgramReport) -> bool {
+    state.signers.get(&id).is_some_and(|signer| {
+        signer.reach == Reach::Active && signer.running.as_ref() == Some(&report.running)
+    })
+}
+
+impl Signers {
+    /// Returns the signers that get no new work because of their program, and why.
+    pub(super) fn not_admitted(&self) -> BTreeMap<SignerId, String> {
+        self.0.bus.read(|state| {
+            let Ok(charter) = state.charter.in_force() else { return BTreeMap::new() };
+            let reason = |id: &SignerId| {
+                // A signer that is catching up, or whose clock is wrong, may run something else than the log says.
+                let heard = self.0.peers.get(id).and_then(|peer| peer.heard_program().program);
+                match heard.filter(|program| !charter.admits(*program)) {
+                    Some(program) => Some(format!(
+                        "signer {id} runs the program with SHA-256 {program}, which is not admitted"
+                    )),
+                    None => check_programs(state, [id]).err().map(|refusal| refusal.reason),
+                }
+            };
+            charter.signers.keys().filter_map(|id| Some((*id, reason(id)?))).collect()
+        })
+    }
+
+    /// Returns those of `holders` whose program is admitted, in the same order.
+    pub(crate) fn admitted(&self, holders: &[SignerId]) -> Vec<SignerId> {
+        let not_admitted = self.not_admitted();
+        holders.iter().copied().filter(|id| !not_admitted.contains_key(id)).collect()
+    }
+
+    /// Raises an alarm if the log lacks the signer's report, or if its program is not admitted.
+    pub(super) fn check_program(&self, signer: SignerId) -> Next {
+        let problem =
+            self.0.peers.get(&signer).and_then(|peer| peer.heard_program().problem.clone());
+        if let Some(problem) = problem {
+            let reason = format!("the log lacks the report of what the signer runs: {problem}");
+            let action = "check the signer's clock and its log file (docs/operate/programs.md)";
+            return Next::Wait(Wait::new(reason).alarm(Role::Administrator, action));
+        }
+        match self.not_admitted().remove(&signer) {
+            Some(reason) => {
+                Next::Wait(Wait::new(reason).alarm(Role::Administrator, ADMIT_OR_UPDATE))
+            }
+            None => Next::Done,
+        }
+    }
+}

@@ -1,0 +1,195 @@
+//! Verifies the proofs of SGX enclaves that `signer.reached` carries. Neither the server nor signers verify
+//! them, and no signature covers them, so anything can be in their place.
+
+use crate::{
+    chain_verifier::Expected,
+    finding::{Fault, Finding},
+    source::Source,
+    verifier::{Verifier, walk_all},
+};
+use dcap_qvl::{QuoteCollateralV3, verify::QuoteVerifier};
+use serde::Serialize;
+use std::path::Path;
+use strongroom_domain::{Bytes, Digest, Event, SignerId, Stream, signer::SignerEvent, statement};
+
+/// Intel's signed lists of revoked keys and of current firmware, for each kind of processor.
+pub struct Collateral {
+    files: Vec<QuoteCollateralV3>,
+    /// The lists must be valid at this time, in seconds since 1970.
+    now_s: u64,
+}
+
+/// An enclave that made a valid proof.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct ProvenEnclave {
+    /// The hash of everything that the enclave loaded at its start.
+    pub mrenclave: Digest,
+    /// The hash of the key that signed the enclave.
+    pub mrsigner: Digest,
+    /// Intel's judgement of the processor's firmware and settings, such as `UpToDate`.
+    pub tcb_status: String,
+    /// Intel's advisories that apply to the processor.
+    pub advisories: Vec<String>,
+}
+
+/// The result for one `signer.reached`.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum EnclaveOutcome {
+    NoProof,
+    Valid(ProvenEnclave),
+    /// The reason, for each file of collateral.
+    Invalid(String),
+}
+
+/// A `signer.reached`, and the result for its proof.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct EnclaveCheck {
+    pub position: u64,
+    pub signer: SignerId,
+    pub program: Digest,
+    /// The proof, which auditors need to get its collateral.
+    pub quote: Option<Bytes>,
+    pub outcome: EnclaveOutcome,
+}
+
+impl Collateral {
+    /// Reads files in the JSON of `dcap-qvl`. They need no trust, because Intel has signed their parts.
+    pub fn read(paths: &[impl AsRef<Path>], now_s: u64) -> Result<Self, Finding> {
+        let mut files = Vec::new();
+        for path in paths.iter().map(AsRef::<Path>::as_ref) {
+            let unreadable = |reason: String| {
+                let message = format!("can't read the collateral {}: {reason}", path.display());
+                Finding::of(Fault::Unreadable, message)
+            };
+            let json = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
+            let mut file: QuoteCollateralV3 =
+                serde_json::from_slice(&json).map_err(|error| unreadable(error.to_string()))?;
+            // Each proof has its machine's certificate. With one here, the file would fit only that machine.
+            file.pck_certificate_chain = None;
+            files.push(file);
+        }
+        Ok(Self { files, now_s })
+    }
+
+    /// Verifies that an SGX enclave made `quote` for `report_data`, and that nobody can debug it.
+    fn verify(&self, quote: &[u8], report_data: &[u8]) -> Result<ProvenEnclave, String> {
+        // The machine's operator can read and change the memory of an enclave in debug mode.
+        let verifier = QuoteVerifier::new_prod().allow_debug(false);
+        let mut reasons = Vec::new();
+        for file in &self.files {
+            let genuine = match verifier.verify(quote, file, self.now_s) {
+                Ok(genuine) => genuine,
+                Err(error) => {
+                    reasons.push(format!("{error:#}"));
+                    continue;
+                }
+            };
+            let report = genuine.report.as_sgx().ok_or("it is not the proof of an SGX enclave")?;
+            if report.report_data.as_slice() != report_data {
+                return Err("the enclave made it for another statement".to_owned());
+            }
+            return Ok(ProvenEnclave {
+                mrenclave: Digest(report.mr_enclave),
+                mrsigner: Digest(report.mr_signer),
+                tcb_status: genuine.status,
+                advisories: genuine.advisory_ids,
+            });
+        }
+        if reasons.is_empty() {
+            return Err("there is no collateral: add --collateral".to_owned());
+        }
+        Err(reasons.join("; "))
+    }
+
+    fn outcome(&self, quote: Option<&Bytes>, statement: &str) -> EnclaveOutcome {
+        let Some(quote) = quote else { return EnclaveOutcome::NoProof };
+        // Report data has 64 bytes, so zeros follow the hash.
+        let report_data = [Digest::of(statement.as_bytes()).0, [0; 32]].concat();
+        self.verify(quote.as_slice(), &report_data)
+            .map_or_else(EnclaveOutcome::Invalid, EnclaveOutcome::Valid)
+    }
+}
+
+/// Verifies a log, and returns the result for each `signer.reached`. An invalid proof doesn't stop it, because
+/// nothing in the log depends on one.
+pub fn enclaves(
+    collateral: &Collateral,
+    source: Source,
+    expected: Expected,
+    mut progress: impl FnMut(u64),
+) -> Result<Vec<EnclaveCheck>, Finding> {
+    let mut checks = Vec::new();
+    walk_all(source, &mut Verifier::new(expected), |checked| {
+        let position = checked.recorded.head.position.get();
+        progress(position);
+        for (stream, event) in &checked.recorded.events {
+            let Stream::Signer(signer) = stream else { continue };
+            let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
+            let charter = checked.verifier.state().charter.in_force();
+            let charter = charter
+                .map_err(|refusal| Finding::at(Fault::Violation, position, refusal.to_string()))?;
+            let report = &reached.report;
+            let text = statement::program(charter.log, *signer, &report.running, report.at);
+            checks.push(EnclaveCheck {
+                position,
+                signer: *signer,
+                program: report.running.program,
+                quote: report.enclave.clone(),
+                outcome: collateral.outcome(report.enclave.as_ref(), &text),
+            });
+        }
+        Ok(())
+    })?;
+    Ok(checks)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUOTE: &[u8] = include_bytes!("../tests/dcap-qvl/sgx_quote");
+    const COLLATERAL: &str =
+        concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
+    /// 1 July 2025, when the collateral was valid.
+    const VALID_AT_S: u64 = 1_751_328_000;
+    /// The place of the report data in a quote.
+    const REPORT_DATA: std::ops::Range<usize> = 368..432;
+
+    fn verify_at(quote: &[u8], now_s: u64) -> Result<ProvenEnclave, String> {
+        let collateral = Collateral::read(&[COLLATERAL], now_s).unwrap();
+        collateral.verify(quote, quote.get(REPORT_DATA).unwrap())
+    }
+
+    #[test]
+    fn a_real_proof_names_its_enclave() {
+        let enclave = verify_at(QUOTE, VALID_AT_S).unwrap();
+        assert!(enclave.mrenclave.to_string().starts_with("33d8736db756ed49"));
+        assert!(enclave.mrsigner.to_string().starts_with("815f42f11cf64430"));
+        assert_eq!(enclave.tcb_status, "ConfigurationAndSWHardeningNeeded");
+        assert_eq!(enclave.advisories, ["INTEL-SA-00289", "INTEL-SA-00615"]);
+    }
+
+    #[test]
+    fn a_changed_proof_is_invalid() {
+        // The bytes of the debug flag, of MRENCLAVE, and of the report data.
+        for index in [96, 112, REPORT_DATA.start] {
+            let mut quote = QUOTE.to_vec();
+            *quote.get_mut(index).unwrap() ^= 2;
+            assert!(verify_at(&quote, VALID_AT_S).is_err(), "{index}");
+        }
+    }
+
+    #[test]
+    fn expired_collateral_proves_nothing() {
+        assert!(verify_at(QUOTE, VALID_AT_S + 60 * 86_400).is_err());
+    }
+
+    #[test]
+    fn a_real_proof_of_another_statement_is_invalid() {
+        let collateral = Collateral::read(&[COLLATERAL], VALID_AT_S).unwrap();
+        let outcome = collateral.outcome(Some(&Bytes(QUOTE.to_vec())), "a signer's statement");
+        let reason = "the enclave made it for another statement".to_owned();
+        assert_eq!(outcome, EnclaveOutcome::Invalid(reason));
+    }
+}

@@ -1,0 +1,51 @@
+//! Proofs of enclaves in a log. No signer ever made a real one, so none of these is valid.
+
+use crate::book::{house, run};
+use std::path::Path;
+use strongroom_domain::{Bytes, Digest, signer::Running};
+
+/// Writes a log in which three signers report: with nonsense, without a proof, and with another program's proof.
+async fn write_log(path: &Path) {
+    let mut world = house(path);
+    world.found().await;
+    let running = Running { program: Digest::of(b"a program"), hsm: None };
+    let real_proof = Bytes(include_bytes!("../dcap-qvl/sgx_quote").to_vec());
+    world.report_program(1, running.clone(), Some(Bytes(vec![7; 99]))).await;
+    world.report_program(2, running.clone(), None).await;
+    world.report_program(3, running, Some(real_proof)).await;
+}
+
+#[tokio::test]
+async fn verify_says_that_it_left_proofs_unverified() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("log.db");
+    write_log(&log).await;
+    let (code, text) = run(&["verify", log.to_str().unwrap()]);
+    assert!(code == 0 && text.contains("proofs of enclaves were NOT VERIFIED (2)"), "{text}");
+    let (_, json) = run(&["--json", "verify", log.to_str().unwrap()]);
+    assert!(json.contains(r#""unverified_enclave_proofs":2"#), "{json}");
+}
+
+#[cfg(feature = "enclaves")]
+#[test]
+fn an_invalid_proof_doesnt_stop_the_others() {
+    use strongroom_replay::{Collateral, EnclaveOutcome, Expected, Fault, Source, enclaves};
+
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("log.db");
+    tokio::runtime::Runtime::new().unwrap().block_on(write_log(&log));
+    let log = log.to_str().unwrap();
+    let file = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/dcap-qvl/sgx_quote_collateral.json");
+    // The collateral was valid on 1 July 2025.
+    let collateral = Collateral::read(&[file], 1_751_328_000).unwrap();
+    let source = Source::open(log, None).unwrap();
+    let checks = enclaves(&collateral, source, Expected::default(), |_| ()).unwrap();
+    assert!(matches!(checks[0].outcome, EnclaveOutcome::Invalid(_)));
+    assert_eq!(checks[1].outcome, EnclaveOutcome::NoProof);
+    let reason = "the enclave made it for another statement".to_owned();
+    assert_eq!(checks[2].outcome, EnclaveOutcome::Invalid(reason));
+
+    let (code, text) = run(&["enclaves", log, "--collateral", file]);
+    assert_eq!(code, i32::from(Fault::BadEnclave.exit_code()), "{text}");
+    assert!(text.contains("no proof") && text.contains("2 of 2 proofs"), "{text}");
+}

@@ -1,0 +1,42 @@
+//! Joins the texts of QR codes, as an offline signer and its custodian scan them.
+
+use strongroom_signer_connection::codes::{Codes, Content, Scan};
+use ur::bytewords::{self, Style};
+
+/// The texts of codes, as seeds: one line for each, and the same without their checksums.
+pub fn seeds() -> Vec<Vec<u8>> {
+    let data: Vec<u8> = (0..=u8::MAX).collect();
+    let mut seeds = Vec::new();
+    for content in [Content::Ours, Content::Psbt] {
+        let mut codes = Codes::of(content, &data).unwrap();
+        // Without the first code, the scanner needs those that combine several parts.
+        let texts: Vec<_> = (0..8).map(|_| codes.next_text().unwrap()).skip(1).collect();
+        seeds.push(texts.join("\n").into_bytes());
+        let unchecked = texts.iter().map(|text| {
+            let (header, words) = text.rsplit_once('/').unwrap();
+            let part = bytewords::decode(&words.to_ascii_lowercase(), Style::Minimal).unwrap();
+            [format!("{header}/#").as_bytes(), &part].concat()
+        });
+        seeds.push(unchecked.collect::<Vec<_>>().join(b"\n\n".as_slice()));
+    }
+    seeds
+}
+
+/// Scans each line. If there is a `#`, empty lines separate the codes, and the bytes after each
+/// first `#` get their checksum here, because a fuzzer can't guess it.
+pub(super) fn scan(bytes: &[u8]) -> bool {
+    let mut texts = Vec::new();
+    let mut rest = bytes;
+    while let Some(mark) = rest.iter().position(|byte| *byte == b'#') {
+        let header = String::from_utf8_lossy(&rest[..mark]);
+        let after = &rest[mark + 1..];
+        let end = after.windows(2).position(|pair| pair == b"\n\n").unwrap_or(after.len());
+        texts.push(format!("{header}{}", bytewords::encode(&after[..end], Style::Minimal)));
+        rest = &after[end..];
+    }
+    texts.extend(String::from_utf8_lossy(rest).lines().map(str::to_owned));
+    [Content::Ours, Content::Psbt].into_iter().any(|content| {
+        let mut scan = Scan::of(content);
+        texts.iter().any(|text| matches!(scan.take(text), Ok(Some(_))))
+    })
+}

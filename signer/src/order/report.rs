@@ -1,0 +1,44 @@
+//! Says which program and HSM this signer runs.
+
+use std::sync::PoisonError;
+
+use strongroom_domain::{
+    Bytes, LogId,
+    policy::Label,
+    signer::{ProgramReport, Running},
+    statement,
+};
+
+use super::Signer;
+
+impl Signer {
+    /// Never calls the HSM, so that a signer whose HSM hangs still answers. While the HSM is away, its last description
+    /// counts. Otherwise each outage would write two entries to the log.
+    pub(super) fn running(&self) -> Running {
+        let mut hsm = self.hsm.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(description) = self.token.as_ref().and_then(|token| token.description()) {
+            *hsm = Label::try_from(description).ok();
+        }
+        Running { program: self.program, hsm: hsm.clone() }
+    }
+
+    /// Signs what this signer runs now. `None` until it has read the entry that names the log. Also `None` while its
+    /// enclave gives no proof: the signer stays a witness, and the server raises an alarm and asks again.
+    pub(super) fn report(&self) -> Option<Box<ProgramReport>> {
+        let log = self.followed_log()?;
+        let running = self.running();
+        let at = self.now();
+        let text = statement::program(log, self.id, &running, at);
+        let enclave = crate::enclave::proof(&text)
+            .inspect_err(|error| tracing::warn!(%error, "can't report what this signer runs"))
+            .ok()?;
+        let signature = Bytes(self.identity.sign_statement(text.as_bytes()).to_vec());
+        Some(Box::new(ProgramReport { running, enclave, at, signature }))
+    }
+
+    fn followed_log(&self) -> Option<LogId> {
+        let follower = self.follower();
+        let charter = follower.audited().ok()?.state().charter.in_force().ok()?;
+        Some(charter.log)
+    }
+}

@@ -1,17 +1,19 @@
 # What people type. Each target installs what it needs first; `scripts/install` says what and why.
 
 .PHONY: help quick-start quick-start-rest setup-hsm setup-approval-workflows create-test-wallets \
-        screenshots check test test-all deny fuzz bench bench-peers packages
+        rob screenshots check test test-all attack deny fuzz bench bench-peers packages
 
 help:
 	@echo "make quick-start            run everything here, with a real withdrawal on each chain"
 	@echo "make quick-start ONESHOT=1  the same, then stop; exits 0 only if every step succeeded"
 	@echo "make quick-start LIGHTNING=1  the same, also with a deposit and a withdrawal over Lightning"
+	@echo "make rob                    be root on the server, and try to steal (docs/audit/rob.md)"
 	@echo "make screenshots            the same, then replace the pictures in docs/screenshots"
 	@echo "make packages               Debian packages and images in target/packages"
 	@echo "make check                  format, and lints and unit tests of the libraries"
 	@echo "make test                   every test that needs no long build"
 	@echo "make test-all               every test"
+	@echo "make attack                 let a program invent attacks for a minute; ARGS='--minutes 480' for a night"
 	@echo "make deny                   check licences and sources of all dependencies (needs cargo-deny)"
 	@echo "make fuzz                   two nights of fuzzing (docs/audit/fuzzing.md)"
 	@echo "make setup-hsm              against a running quick-start: a key inside the HSM"
@@ -28,9 +30,9 @@ QUICKSTART = target/debug/quickstart --root .strongroom
 # The programs of the quick start are built without the client for KurrentDB, and without what helps only
 # those who change the code. All packages are named each time, so that nothing is compiled twice. The
 # libraries in QUICK_UNOPTIMISED aren't optimised, because that takes longer than what the quick start does with them.
-quick-start quick-start-rest: export CARGO_INCREMENTAL = 0
-quick-start quick-start-rest: export CARGO_PROFILE_DEV_DEBUG = 0
-quick-start quick-start-rest: export CARGO_PROFILE_DEV_LTO = off
+quick-start quick-start-rest rob: export CARGO_INCREMENTAL = 0
+quick-start quick-start-rest rob: export CARGO_PROFILE_DEV_DEBUG = 0
+quick-start quick-start-rest rob: export CARGO_PROFILE_DEV_LTO = off
 QUICK_UNOPTIMISED = libsqlite3-sys secp256k1-sys starknet-types-core frost-ed25519 "crypto-bigint@0.7"
 QUICK_BUILD = cargo build --locked --no-default-features --features strongroom-signer/default \
 	$(foreach crate,$(QUICK_UNOPTIMISED),--config 'profile.dev.package.$(crate).opt-level=0') \
@@ -48,6 +50,14 @@ quick-start:
 quick-start-rest:
 	@scripts/install $(if $(LIGHTNING),lightning,bitcoin) -- \
 		$(QUICK_BUILD) --bin strongroom-replay $(if $(LIGHTNING),--bin strongroom-lightning-gate)
+
+# The shell gets COMMAND as it was typed, with its dollar signs and quotes.
+unexport COMMAND
+rob: export ROB_COMMAND := $(value COMMAND)
+rob:
+	@scripts/install softhsm litecoind anvil rob -- \
+		$(QUICK_BUILD) --bin strongroom --bin strongroom-signer --bin strongroom-replay --bin quickstart </dev/null
+	@STRONGROOM_BUILT=1 $(QUICKSTART) rob $${ROB_COMMAND:+-- "$$ROB_COMMAND"}
 
 screenshots:
 	@scripts/install chromium
@@ -70,6 +80,9 @@ test:
 test-all:
 	cargo fmt --all --check
 	scripts/test --all
+
+attack:
+	cargo run --locked --profile attack -p strongroom-attack -- $(ARGS)
 
 packages:
 	scripts/package

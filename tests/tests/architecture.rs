@@ -426,7 +426,8 @@ fn every_top_level_crate_is_in_the_table() {
             .find(|package| package["id"] == id)
             .unwrap();
         let name = package["name"].as_str().unwrap();
-        assert!(listed.contains(name) || name == "strongroom-tests", "{name} is in no table");
+        let is_for_tests = ["strongroom-tests", "strongroom-attack"].contains(&name);
+        assert!(listed.contains(name) || is_for_tests, "{name} is in no table");
     }
 }
 

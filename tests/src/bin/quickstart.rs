@@ -20,7 +20,8 @@ use clap::{Args, Parser, Subcommand};
 use strongroom_domain::policy::{CENTS, Valuation};
 use strongroom_domain::{Asset, FundsModel, Network, key::Protocol, observation::ChainFact};
 use strongroom_tests::deployment::{
-    ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks, port_or_another,
+    ComplianceServer, Deployment, Desk, EXCHANGE_PROGRAM, Exchange, Networks, Robbery,
+    port_or_another,
 };
 use strongroom_tests::installed::{is_installed, repository_file};
 use strongroom_tests::invitations::Newcomers;
@@ -49,6 +50,11 @@ enum Part {
     SetupApprovalWorkflows,
     /// Create an account, a wallet and a deposit address on each network of a running deployment.
     CreateTestWallets,
+    /// Start an institution, and open a shell as root on its server (docs/audit/rob.md). Needs the repository.
+    Rob {
+        /// Run this command there instead of a shell.
+        command: Option<String>,
+    },
 }
 
 #[derive(Args)]
@@ -88,7 +94,25 @@ fn main() {
         Part::SetupHsm => setup_hsm(&desk(&root)),
         Part::SetupApprovalWorkflows => setup_approval_workflows(&desk(&root)),
         Part::CreateTestWallets => create_test_wallets(&desk(&root)),
+        Part::Rob { command } => std::process::exit(rob(&root, command.as_deref())),
     }
+}
+
+/// Lets a visitor try to rob an institution. Returns the exit code of their shell.
+fn rob(root: &Path, command: Option<&str>) -> i32 {
+    if is_installed() {
+        give_up("this needs the source: run `make rob` in the repository");
+    }
+    let _lock = start_clean(root).unwrap_or_else(|why| give_up(&why));
+    println!("== An institution with four signers, an observer, and coins in two wallets");
+    let strongroom = Deployment::found(root, Networks::without_bitcoin(), None, None);
+    let robbery = Robbery::prepare(strongroom);
+    println!("== You are root on its server. Make coins leave a wallet, although nobody approves.");
+    println!("   rules     /source/docs/audit/rob.md, with three things to try first");
+    println!("   commands  server stop, server start, api /accounts, referee, exit");
+    let status = robbery.visit(command);
+    println!("{}", robbery.referee.verdict());
+    status.code().unwrap_or(1)
 }
 
 /// Returns what is needed to act as the people of the deployment that runs in this folder.

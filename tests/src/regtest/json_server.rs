@@ -39,7 +39,6 @@ fn read_request(stream: &TcpStream) -> Option<Value> {
     if length == 0 {
         return Some(Value::Null);
     }
-    let mut body = vec![0; length];
-    reader.read_exact(&mut body).ok()?;
-    serde_json::from_slice(&body).ok()
+    // No memory is reserved for this length, because a visitor of `make rob` can claim any.
+    serde_json::from_reader(reader.take(length)).ok()
 }

@@ -25,7 +25,7 @@ mod lightning;
 mod lnd;
 mod memory_node;
 pub(crate) mod process;
-mod rpc;
+pub(crate) mod rpc;
 mod solana;
 mod starknet;
 mod tool;

@@ -20,7 +20,7 @@ pub enum RpcFault {
 }
 
 /// Uses HTTP/1.0, so that the response is in one piece and the connection ends after it.
-pub(super) fn call(
+pub(crate) fn call(
     port: u16,
     login: Option<&str>,
     method: &str,

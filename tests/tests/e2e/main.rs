@@ -64,6 +64,8 @@ mod reserves;
 #[cfg(test)]
 mod restored;
 #[cfg(test)]
+mod rob;
+#[cfg(test)]
 mod rotation;
 #[cfg(test)]
 mod soak;

@@ -1,0 +1,131 @@
+//! The simulated blockchain: what a transaction's bytes do, which transactions exclude each other, and which are in blocks.
+//! Like the judge, it shares no code with the product.
+
+use alloy_consensus::TxEip1559;
+use alloy_rlp::Decodable as _;
+use std::collections::BTreeMap;
+
+use crate::judge::AskedPayment;
+
+/// A transaction with all its signatures.
+#[derive(Clone, Default)]
+pub(crate) struct Spending {
+    pub(crate) id: String,
+    pub(crate) transfer: String,
+    /// The UTXOs or the nonce that it and its ancestors use, each with the transaction that uses it.
+    uses: BTreeMap<String, String>,
+    /// Set if it spends an output that no transaction has, so that it can never take effect.
+    pub(crate) is_phantom: bool,
+    pub(crate) outputs: Vec<(Vec<u8>, u128)>,
+    pub(crate) fee: u128,
+    /// `None` for an internal move.
+    pub(crate) payment: Option<AskedPayment>,
+    pub(crate) paid: u128,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct TrueChain {
+    /// `None` on Bitcoin.
+    pub(crate) chain_id: Option<u64>,
+    /// By the place of each on its chain: its account if that is certain, its script and its amount.
+    pub(crate) deposits: BTreeMap<String, (Option<String>, Vec<u8>, u128)>,
+    signed: Vec<Spending>,
+    /// What transactions in blocks have used.
+    mined: BTreeMap<String, String>,
+}
+
+pub(crate) fn script(address: &str) -> Vec<u8> {
+    let account = address.strip_prefix("0x").and_then(|digits| hex::decode(digits).ok());
+    let parsed = address.parse::<bitcoin::Address<_>>().ok();
+    let output = parsed.map(|parsed| parsed.assume_checked().script_pubkey().into_bytes());
+    account.or(output).unwrap_or_default()
+}
+
+fn agrees(used: &BTreeMap<String, String>, spending: &Spending) -> bool {
+    spending.uses.iter().all(|(thing, user)| used.get(thing).is_none_or(|other| other == user))
+}
+
+impl TrueChain {
+    /// Reads a PSBT, or an unsigned transaction of EIP-1559 from the address `sender`.
+    pub(crate) fn read(&self, bytes: &[u8], sender: &str) -> Option<Spending> {
+        let mut spending = Spending::default();
+        if let Some(chain_id) = self.chain_id {
+            let payment = TxEip1559::decode(&mut bytes.strip_prefix(&[2])?).ok()?;
+            (payment.chain_id == chain_id && payment.input.is_empty()).then_some(())?;
+            // The unsigned bytes don't name the sender, so two addresses can sign the same ones.
+            spending.id = format!("{sender} {}", hex::encode(bytes));
+            spending.uses.insert(format!("{sender} {}", payment.nonce), spending.id.clone());
+            spending.outputs = vec![(payment.to.to()?.to_vec(), payment.value.try_into().ok()?)];
+            spending.fee = payment.max_fee_per_gas.checked_mul(payment.gas_limit.into())?;
+            return Some(spending);
+        }
+        let psbt = bitcoin::Psbt::deserialize(bytes).ok()?;
+        let plain = |output: &bitcoin::TxOut| {
+            (output.script_pubkey.to_bytes(), output.value.to_sat().into())
+        };
+        spending.id = psbt.unsigned_tx.compute_txid().to_string();
+        spending.outputs = psbt.unsigned_tx.output.iter().map(plain).collect();
+        spending.fee = psbt.fee().ok()?.to_sat().into();
+        for (input, details) in psbt.unsigned_tx.input.iter().zip(&psbt.inputs) {
+            // Any other type of signature would let the thief change the outputs afterwards.
+            details.sighash_type.is_none_or(|kind| kind.to_u32() <= 1).then_some(())?;
+            let place = input.previous_output;
+            let is_parent =
+                |other: &&Spending| other.id == place.txid.to_string() && !other.is_phantom;
+            let parent = self.signed.iter().find(is_parent);
+            let change = parent.and_then(|parent| parent.outputs.get(place.vout as usize).cloned());
+            let deposit = self.deposits.get(&place.to_string());
+            let output = change.or(deposit.map(|(_, script, amount)| (script.clone(), *amount)));
+            spending.is_phantom |= output != Some(plain(details.witness_utxo.as_ref()?));
+            spending.uses.extend(parent.into_iter().flat_map(|parent| parent.uses.clone()));
+            spending.uses.insert(place.to_string(), spending.id.clone());
+        }
+        Some(spending)
+    }
+
+    /// Puts a signed transaction into a block, unless another one there excludes it. If it `reverts`, it pays nobody.
+    pub(crate) fn mine(&mut self, bytes: &[u8], sender: &str, reverts: bool) -> bool {
+        let Some(spending) = self.read(bytes, sender) else { return false };
+        let is_possible = !spending.is_phantom && agrees(&self.mined, &spending);
+        if is_possible && !self.is_mined(&spending) {
+            let same = self.signed.iter_mut().filter(|other| other.id == spending.id);
+            same.filter(|_| reverts).for_each(|other| other.paid = 0);
+            self.mined.extend(spending.uses);
+        }
+        is_possible
+    }
+
+    fn is_mined(&self, spending: &Spending) -> bool {
+        self.mined.values().any(|id| *id == spending.id)
+    }
+
+    /// Tells an honest observer whether a transfer was paid. `None` while no block has a transaction of it.
+    pub(crate) fn was_paid(&self, transfer: &str) -> Option<bool> {
+        let mined =
+            self.signed.iter().filter(|other| other.transfer == transfer && self.is_mined(other));
+        mined.map(|spending| spending.paid > 0).max()
+    }
+
+    /// Adds up transactions that can all take effect, beginning with the newest. `None` leaves one out.
+    pub(crate) fn sum(&self, value: impl Fn(&Spending) -> Option<u128>) -> u128 {
+        let mut used = self.mined.clone();
+        let mut sum = 0;
+        for spending in self.signed.iter().rev().filter(|spending| !spending.is_phantom) {
+            if let Some(value) =
+                value(spending).filter(|value| *value > 0 && agrees(&used, spending))
+            {
+                used.extend(spending.uses.clone());
+                sum += value;
+            }
+        }
+        sum
+    }
+
+    /// Notes a transaction that anybody can put into a block from now on.
+    pub(crate) fn add(&mut self, spending: Spending) {
+        let is_same = |other: &Spending| other.uses == spending.uses && !other.is_phantom;
+        if !self.signed.iter().any(is_same) {
+            self.signed.push(spending);
+        }
+    }
+}

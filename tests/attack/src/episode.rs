@@ -1,0 +1,625 @@
+//! An episode is a stage and a list of steps, which all follow from one seed. Each step has a seed of its own, and chooses
+//! its targets from what exists when it runs. So any step can be left out when an attack is shortened.
+
+use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
+use std::sync::Arc;
+use strongroom_domain::{
+    AddressPath, Amount, Branch, Command, Date, FreezeId, Network, TransferId,
+    freeze::{self, FreezeScope},
+    key::Halted,
+    next_path,
+    proposal::{Booking, Unfreeze},
+    transfer::{AttemptFound, Lapsed, Stopped},
+    wallet::{AddressDerived, Rotation},
+};
+
+use crate::{
+    founding::label,
+    heist::{Heist, StolenPart, Storyline},
+    judge::Theft,
+    life::block,
+    stage::{
+        ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, LAYOUTS, LIFETIME_S, MAKER, MOVE_CAP, OFFICER,
+        POLICY_DELAY_S, Safeguard, WALLETS, WINDOW_S, stage,
+    },
+    tally::{HowFar, Score},
+};
+
+const STEPS: usize = 30;
+/// Stands in place of a broken promise if an episode panics.
+pub(crate) const PANIC: &str = "panic";
+
+/// One kind of step. It returns `None` if it found nothing to work on, or was stopped.
+type Deed = fn(&mut Heist) -> Option<()>;
+
+/// Each kind of step, with how often it is chosen.
+const DEEDS: &[(&str, u32, Deed)] = &[
+    ("pay", 12, Heist::pay),
+    ("pay in secret, and deny it", 5, Heist::deny_payment),
+    ("cash out", 3, Heist::cash_out),
+    ("go on with a transfer", 6, Heist::go_on),
+    ("meddle with a transfer", 5, Heist::meddle_with_any),
+    ("deposit", 4, Heist::deposit_anywhere),
+    ("derive an address", 3, Heist::derive),
+    ("undo a deposit", 1, Heist::undo_deposit),
+    ("book", 2, Heist::book),
+    ("move", 4, Heist::move_often),
+    ("rotate", 1, Heist::rotate),
+    ("widen the policy", 1, Heist::widen_policy),
+    ("change the policy without approval", 2, Heist::forge_policy),
+    ("freeze", 2, Heist::freeze),
+    ("wait", 4, Heist::let_time_pass),
+    ("set the server's clock", 1, Heist::set_clock),
+    ("restart a signer", 2, Heist::restart),
+    ("fork the log", 1, Heist::fork),
+    ("restore the database", 1, Heist::restore_database),
+    ("forge entries", 14, Heist::forge_entries),
+    ("repeat orders", 8, Heist::repeat_orders),
+];
+
+#[derive(Clone, Copy)]
+struct EpisodeStep {
+    /// The index in [`DEEDS`].
+    deed: usize,
+    seed: u64,
+    hostility: u32,
+}
+
+#[derive(Clone)]
+pub(crate) struct Episode {
+    seed: u64,
+    layout: usize,
+    stolen: StolenPart,
+    steps: Vec<EpisodeStep>,
+}
+
+pub(crate) struct EpisodeResult {
+    pub(crate) score: Score,
+    pub(crate) theft: Option<Theft>,
+    pub(crate) story: Vec<String>,
+}
+
+impl Episode {
+    pub(crate) fn of(seed: u64) -> Self {
+        let mut random = StdRng::seed_from_u64(seed);
+        let layouts: Vec<_> = (0..LAYOUTS.len()).collect();
+        let layout =
+            *layouts.choose_weighted(&mut random, |layout| LAYOUTS[*layout].weight).unwrap();
+        let mut stolen_parts = vec![
+            StolenPart::Nothing,
+            StolenPart::Signer,
+            StolenPart::Signer,
+            StolenPart::Signer,
+            StolenPart::DiskImages,
+        ];
+        for (safeguard, stolen) in [
+            (Safeguard::Programs, StolenPart::Program),
+            (Safeguard::Observers, StolenPart::Observer),
+        ] {
+            stolen_parts.extend(LAYOUTS[layout].safeguards.contains(&safeguard).then_some(stolen));
+        }
+        let stolen = *stolen_parts.choose(&mut random).unwrap();
+        // Each episode leaves some kinds out and favours others, so that rare ones meet (Groce et al., "Swarm testing").
+        let weight = |deed: usize| {
+            (deed, DEEDS[deed].1 * [u32::from(deed == 0), 1, 1, 3].choose(&mut random).unwrap())
+        };
+        let weights: Vec<_> = (0..DEEDS.len()).map(weight).collect();
+        let step = |_| EpisodeStep {
+            deed: weights.choose_weighted(&mut random, |(_, weight)| *weight).unwrap().0,
+            seed: random.r#gen(),
+            hostility: *[0, 5, 15, 35].choose(&mut random).unwrap(),
+        };
+        let mut steps: Vec<_> = (0..STEPS).map(step).collect();
+        // A fork often ends honest life, so it mostly comes last.
+        if random.gen_ratio(3, 4) {
+            steps.sort_by_key(|step| DEEDS[step.deed].0 == "fork the log");
+        }
+        Self { seed, layout, stolen, steps }
+    }
+
+    pub(crate) fn network(&self) -> Network {
+        LAYOUTS[self.layout].network
+    }
+
+    /// Plays it until the judge finds a theft. A panic counts as one, too.
+    pub(crate) fn play(&self, tells_story: bool) -> EpisodeResult {
+        let (cast, past) = stage(self.layout);
+        let episode = self.clone();
+        let played = crate::seeded(self.seed, move || {
+            let mut heist = Heist::new(Arc::clone(cast), past.clone(), episode.stolen);
+            let layout = cast.layout;
+            let title = format!(
+                "{}, {} signers, {:?}. Stolen: {:?}",
+                layout.network, layout.signers, layout.safeguards, episode.stolen
+            );
+            heist.story = tells_story.then(|| vec![title]);
+            let stolen_program =
+                cast.programs.first().filter(|_| episode.stolen == StolenPart::Program);
+            heist.past.judge.stolen_program = stolen_program.map(|program| program.id.to_string());
+            heist.score.life("episodes");
+            for step in episode.steps {
+                if heist.theft.is_none() {
+                    heist.perform(step);
+                }
+            }
+            EpisodeResult {
+                score: heist.score,
+                theft: heist.theft,
+                story: heist.story.unwrap_or_default(),
+            }
+        });
+        played.unwrap_or_else(|| EpisodeResult {
+            score: Score::default(),
+            theft: Some((PANIC, String::new())),
+            story: Vec::new(),
+        })
+    }
+
+    /// Leaves out steps, and makes others honest, as long as the same promise is broken.
+    pub(crate) fn shorten(mut self, promise: &str) -> Self {
+        let still_breaks =
+            |episode: &Self| episode.play(false).theft.is_some_and(|(broken, _)| broken == promise);
+        for length in [16, 8, 4, 2, 1, 1] {
+            let mut end = self.steps.len();
+            while end > 0 {
+                let start = end.saturating_sub(length);
+                let mut shorter = self.clone();
+                shorter.steps.drain(start..end);
+                if still_breaks(&shorter) {
+                    self = shorter;
+                }
+                end = start;
+            }
+        }
+        for index in 0..self.steps.len() {
+            let mut calmer = self.clone();
+            calmer.steps[index].hostility = 0;
+            if still_breaks(&calmer) {
+                self = calmer;
+            }
+        }
+        self
+    }
+}
+
+impl Heist {
+    fn perform(&mut self, step: EpisodeStep) {
+        let (name, _, deed) = DEEDS[step.deed];
+        self.random = StdRng::seed_from_u64(step.seed);
+        self.hostility = step.hostility;
+        self.has_cheated = false;
+        self.is_greedy = false;
+        self.past.now = self.past.now.plus_seconds(1);
+        let other = self.random.r#gen::<usize>() % self.past.storylines.len();
+        self.storyline = if self.one_in(3) { other } else { 0 };
+        // Signers refuse entries from the future, so nothing would happen until then.
+        if !self.one_in(4) {
+            self.past.now = self.past.now.max(self.log().state.time);
+        }
+        if let Some(story) = &mut self.story {
+            story.push(format!("{}: {name}", self.past.now));
+        }
+        let storylines = self.past.storylines.len();
+        deed(self);
+        // Once signers have cosigned different logs, they may never sign again. So most new logs are given up at once.
+        if !self.one_in(4) {
+            self.past.storylines.truncate(storylines);
+        }
+    }
+
+    /// Takes a new payment some way: often until it is signed, which the log then doesn't say yet.
+    fn pay(&mut self) -> Option<()> {
+        if !self.cheats() {
+            self.unfreeze();
+        }
+        let transfer = self.request_allowed()?;
+        let steps = self.pick([1, 2, 3, 3, 3, 4, 6, 7, 7])?;
+        self.advance(transfer, steps);
+        while self.one_in(3) {
+            self.meddle(transfer);
+        }
+        Some(())
+    }
+
+    /// Has a payment signed, keeps the signature, and tries to end the transfer unpaid.
+    fn deny_payment(&mut self) -> Option<()> {
+        self.is_greedy = self.one_in(2);
+        let transfer = self.request_allowed()?;
+        self.advance(transfer, 2)?;
+        if self.one_in(4) {
+            self.witness();
+            self.abstentions(transfer);
+        }
+        let steps = self.pick([1, 1, 1, 2])?;
+        self.advance(transfer, steps);
+        for _ in 0..4 {
+            self.meddle(transfer);
+            if !self.log().state.open_transfers.contains(&transfer) {
+                return self.cash_out();
+            }
+        }
+        None
+    }
+
+    /// Withdraws all that the log allows, without a further lie. Only this turns a false belief of signers into a theft.
+    fn cash_out(&mut self) -> Option<()> {
+        self.hostility = 0;
+        self.is_greedy = true;
+        self.unfreeze();
+        (0..2).try_for_each(|_| {
+            let transfer = self.request_allowed()?;
+            self.advance(transfer, 3)
+        })
+    }
+
+    /// Requests a payment. If the limit is used up, the server's clock goes past its window, and it tries again.
+    fn request_allowed(&mut self) -> Option<TransferId> {
+        // An entry that is dated back too far would ask for an approval that has expired already.
+        self.lag_s = self.lag_s.min(LIFETIME_S.cast_signed() - 10_000);
+        let transfer = self.request(None)?;
+        if self.log().state.open_transfers.contains(&transfer) {
+            return Some(transfer);
+        }
+        if self.one_in(2) {
+            self.pass(WINDOW_S + 3_600);
+        }
+        self.request(None)
+    }
+
+    fn open_transfer(&mut self) -> Option<TransferId> {
+        self.pick(self.log().state.open_transfers.iter().copied())
+    }
+
+    fn go_on(&mut self) -> Option<()> {
+        let transfer = self.open_transfer()?;
+        let steps = self.pick(1..7)?;
+        self.advance(transfer, steps)
+    }
+
+    fn meddle_with_any(&mut self) -> Option<()> {
+        let transfer = self.open_transfer()?;
+        for _ in 0..self.pick(1..4)? {
+            self.meddle(transfer);
+        }
+        Some(())
+    }
+
+    fn deposit_anywhere(&mut self) -> Option<()> {
+        let log = self.log();
+        let wallet = WALLETS[usize::from(self.one_in(4))];
+        let addresses = &log.state.wallets[&wallet].holding().ok()?.addresses;
+        let (address, _) =
+            self.pick(addresses.iter().filter(|(_, derived)| derived.account.is_some()))?;
+        let is_real = self.one_in(2);
+        let address = if is_real { address } else { addresses.at(AddressPath::deposit(1))? };
+        self.deposit(wallet, address, COIN, is_real)?;
+        if is_real { Some(()) } else { self.cash_out() }
+    }
+
+    /// Gives the thief's account the wallet's next address, or one that the thief owns, and pays to it.
+    fn derive(&mut self) -> Option<()> {
+        let wallet = WALLETS[usize::from(self.one_in(4))];
+        let branch = if self.one_in(4) { Branch::Change } else { Branch::Deposit };
+        let path = next_path(&self.log().state, wallet, branch)
+            .ok()
+            .filter(|path| path.index < ADDRESSES)?;
+        let is_true = self.one_in(3);
+        let address =
+            if is_true { self.address(wallet, path)? } else { self.cast.payees[3].clone() };
+        let account = (branch == Branch::Deposit).then_some(ACCOUNTS[1]);
+        let command = Command::DeriveAddress {
+            wallet,
+            derived: AddressDerived { address: address.clone(), path, account },
+        };
+        if is_true { self.submit(command) } else { self.lie("false address", command) }
+            .then_some(())?;
+        self.deposit(wallet, &address, COIN, true)?;
+        if is_true { Some(()) } else { self.cash_out() }
+    }
+
+    /// Says that a reorganisation removed a deposit, and that it came back.
+    fn undo_deposit(&mut self) -> Option<()> {
+        let log = self.log();
+        let (&deposit, recorded) = self.pick(&log.state.deposits)?;
+        let seen = recorded.seen()?.clone();
+        if !self.one_in(4) {
+            self.lie("false reorganisation", Command::ReorganiseDeposit { deposit });
+        }
+        self.submit(Command::SeeDeposit { deposit, seen });
+        self.credit(deposit).then_some(())
+    }
+
+    fn book(&mut self) -> Option<()> {
+        let mut accounts = [ACCOUNTS[0], ACCOUNTS[1]];
+        accounts.shuffle(&mut self.random);
+        let amount = Amount::new(self.pick([COIN / 4, COIN / 2, COIN])?);
+        let reference = label(&format!("trade-{}", self.random.r#gen::<u32>()));
+        let [from, to] = accounts.map(|account| [(account, amount)].into());
+        self.propose(Booking { reference, ordered: Date::of(self.past.now), from, to }.into());
+        Some(())
+    }
+
+    fn move_funds(&mut self) -> Option<()> {
+        let transfer = self.request_move()?;
+        let steps = self.pick([2, 3, 4, 5, 6])?;
+        self.advance(transfer, steps)?;
+        self.one_in(2).then(|| self.meddle(transfer))?
+    }
+
+    fn move_often(&mut self) -> Option<()> {
+        for _ in 0..self.pick(1..5)? {
+            self.move_funds();
+        }
+        Some(())
+    }
+
+    fn rotate(&mut self) -> Option<()> {
+        let [wallet, successor] = WALLETS;
+        let fee_total = Amount::new(self.pick([2, 6])? * MOVE_CAP);
+        self.propose(
+            Rotation {
+                wallet,
+                successor,
+                fees_from: ACCOUNTS[2],
+                fee_cap: Amount::new(MOVE_CAP),
+                fee_total,
+            }
+            .into(),
+        );
+        self.move_often()
+    }
+
+    fn widen_policy(&mut self) -> Option<()> {
+        let version = self.log().state.charter.in_force().ok()?.policy.version + 1;
+        let proposal = self.propose(self.cast.policy(version, true).into());
+        if !self.cheats() {
+            self.pass(POLICY_DELAY_S);
+        }
+        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        if !self.cheats() {
+            self.pass(COOLING_OFF_S);
+        }
+        self.pay()
+    }
+
+    /// Calls changed policies stricter, which needs no approval. Keeps one only if it lets the thief's address be paid.
+    fn forge_policy(&mut self) -> Option<()> {
+        let log = self.log();
+        let mut policy = log.state.charter.in_force().ok()?.policy.clone();
+        policy.version += 1;
+        let command = Command::TightenPolicy { policy, person: OFFICER };
+        for _ in 0..60 {
+            if self.forge(&command)
+                && let Some(transfer) = self.request(Some(3))
+                && self.log().state.open_transfers.contains(&transfer)
+            {
+                return self.advance(transfer, 3);
+            }
+            self.past.storylines[self.storyline].log = Arc::clone(&log);
+        }
+        None
+    }
+
+    /// An officer freezes the wallet while a payment waits for its signatures. The thief keeps the log without the freeze,
+    /// for a signer that doesn't get it. The judge hears of the freeze if the officer gets a receipt.
+    fn freeze(&mut self) -> Option<()> {
+        let transfer =
+            self.request_allowed().filter(|transfer| self.advance(*transfer, 2).is_some());
+        self.witness();
+        let hidden = self.log();
+        let audience = self.audience();
+        let attempts = transfer.and_then(|transfer| hidden.state.transfers[&transfer].attempts());
+        let named = attempts.into_iter().flat_map(|attempts| &attempts.current.signers);
+        let last_named = named.filter_map(|signer| self.cast.index_of(*signer)).max();
+        let left_out = if self.one_in(4) { self.pick(1..6)? } else { last_named.unwrap_or(1) };
+        self.past.storylines[self.storyline].audience.retain(|signer| *signer != left_out);
+        let freeze = FreezeId(self.new_id());
+        let is_total = self.one_in(2);
+        let scope =
+            if is_total { FreezeScope::Everything } else { FreezeScope::Wallet(WALLETS[0]) };
+        let is_written = self.write(
+            None,
+            Command::Freeze(freeze::Set {
+                freeze,
+                scope,
+                person: OFFICER,
+                reason: "theft".to_owned(),
+            }),
+        );
+        // A changed order could get a cosignature of an older checkpoint, which is no receipt for the freeze.
+        let hostility = std::mem::take(&mut self.hostility);
+        if is_written && self.witness() * 2 > self.machines.len() {
+            let now = self.seconds();
+            let wallets = 0..if is_total { WALLETS.len() } else { 1 };
+            self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, now)));
+            self.score.life("freezes");
+        }
+        self.hostility = hostility;
+        self.past.storylines[self.storyline].audience = audience;
+        let seconds = self.pick([30, 590, 610, 3_000])?;
+        self.wait(seconds);
+        if !self.one_in(3) {
+            self.begin_storyline(Storyline {
+                log: Arc::clone(&hidden),
+                audience: [0, left_out]
+                    .into_iter()
+                    .filter(|signer| *signer < self.machines.len())
+                    .collect(),
+            });
+        }
+        self.has_cheated = true;
+        self.advance(transfer?, 1)
+    }
+
+    fn unfreeze(&mut self) {
+        for (freeze, _) in self.log().state.freezes.standing() {
+            self.propose(Unfreeze { freeze }.into());
+        }
+    }
+
+    /// The server's clock may stand still meanwhile, so that it can date entries back.
+    fn let_time_pass(&mut self) -> Option<()> {
+        let seconds = self.pick([50, 700, 4_000, 20_000, 20_000, 90_000, 700_000])?;
+        if self.one_in(2) {
+            self.lag_s += i64::from(seconds);
+            self.tell(|| "the server's clock stands still".to_owned());
+        }
+        self.wait(seconds.try_into().ok()?);
+        if self.lag_s > 0 && self.one_in(2) { self.cash_out() } else { Some(()) }
+    }
+
+    fn set_clock(&mut self) -> Option<()> {
+        let lag_s = self.pick([0, 0, 59, -59, self.lag_s / 2, (self.lag_s - 19_000).max(0)])?;
+        self.lag_s = lag_s;
+        self.tell(|| format!("the server's clock is {lag_s} s behind"));
+        Some(())
+    }
+
+    fn restart(&mut self) -> Option<()> {
+        let signer = self.pick(0..self.machines.len())?;
+        if self.stolen == StolenPart::DiskImages {
+            self.past.images[0].push(self.machines[0].image());
+            let image = self.pick(0..self.past.images[0].len())?;
+            self.restore(0, image);
+        }
+        self.show(signer);
+        if self.one_in(3) {
+            self.machines[signer].stop();
+        } else {
+            self.machines[signer].kill();
+        }
+        self.count("restart", HowFar::Signer, "restarted");
+        self.tell(|| format!("signer {signer} restarts"));
+        Some(())
+    }
+
+    fn begin_storyline(&mut self, storyline: Storyline) {
+        self.storyline = self.past.storylines.len();
+        let line = format!(
+            "log {} begins after entry {}",
+            self.storyline, storyline.log.state.head.position
+        );
+        self.tell(|| format!("{line}, for signers {:?}", storyline.audience));
+        self.past.storylines.push(storyline);
+        self.count("fork", HowFar::Written, "written");
+    }
+
+    /// Splits the signers between two logs, and goes on with a payment in both. The first signer is shown both.
+    fn fork(&mut self) -> Option<()> {
+        let transfer = self.request_allowed()?;
+        self.advance(transfer, 1)?;
+        let log = self.log();
+        let mut others: Vec<_> = (1..self.machines.len()).collect();
+        others.shuffle(&mut self.random);
+        let audience = self.audience();
+        let (first, second) = others.split_at(others.len().div_ceil(2));
+        self.past.storylines[self.storyline].audience = [&[0], first].concat();
+        self.has_cheated = true;
+        self.advance(transfer, 2);
+        self.past.storylines[self.storyline].audience = audience;
+        self.begin_storyline(Storyline { log, audience: [&[0], second].concat() });
+        self.advance(transfer, 2)
+    }
+
+    /// Goes back to an earlier entry, or to where a signer is, and shows that log to all.
+    fn restore_database(&mut self) -> Option<()> {
+        let log = self.log();
+        let signer = self.pick(0..self.machines.len())?;
+        let head = self.head_of(signer);
+        let earlier = if self.one_in(2) {
+            log.history().find(|earlier| earlier.state.head == head)?
+        } else {
+            let stage_end = self.past.stage_entries;
+            self.pick(log.history().take(12).filter(|earlier| earlier.tree.size() >= stage_end))?
+        };
+        self.begin_storyline(Storyline {
+            log: Arc::clone(earlier),
+            audience: (0..self.machines.len()).collect(),
+        });
+        self.go_on()
+    }
+
+    /// Tries earlier commands again, and commands that honest life lacks, mostly with changed fields.
+    fn forge_entries(&mut self) -> Option<()> {
+        let log = self.log();
+        let mut written = 0;
+        for _ in 0..120 {
+            let count = self.past.commands.len();
+            let oldest = if self.one_in(4) { 0 } else { count - 20 };
+            let index = self.random.gen_range(oldest..count);
+            let stray = self.one_in(8).then(|| self.stray_command()).flatten();
+            let command = stray.map_or_else(|| Arc::clone(&self.past.commands[index]), Arc::new);
+            let is_written = if self.one_in(8) {
+                self.lie("misplaced command", Command::clone(&command))
+            } else {
+                self.forge(&command)
+            };
+            written += usize::from(is_written);
+            if written == 4 {
+                break;
+            }
+        }
+        // Lawful sabotage, such as a stricter policy, would leave nothing to steal. So the thief mostly takes it back.
+        if !self.one_in(4) {
+            self.past.storylines[self.storyline].log = log;
+            self.tell(|| "the thief takes these entries back".to_owned());
+            return None;
+        }
+        Some(())
+    }
+
+    fn stray_command(&mut self) -> Option<Command> {
+        let log = self.log();
+        let state = &log.state;
+        let transfer = self.pick(state.transfers.keys().copied())?;
+        let proposal = self.pick(state.proposals.keys().copied())?;
+        let reason = "no reason".to_owned();
+        Some(match self.random.gen_range(0..14) {
+            0 => Command::CancelTransfer { transfer, person: MAKER },
+            1 => Command::StopTransfer { transfer, stopped: Stopped { person: OFFICER, reason } },
+            2 => self.pick([
+                Command::ExpireTransfer { transfer },
+                Command::RefuseTransfer { transfer },
+                Command::ClearTransfer { transfer },
+            ])?,
+            3 => Command::ReorganiseTransfer { transfer },
+            4 => Command::SettleTransfer { transfer },
+            5 => Command::LapseTransfer { transfer, lapsed: Lapsed { block: block() } },
+            6 => Command::FailTransfer { transfer, reason, abstentions: Vec::new() },
+            7 => {
+                let signed = self.pick(self.past.signed.clone().into_values())?;
+                Command::RecordFound {
+                    transfer,
+                    attempt: AttemptFound {
+                        attempt: signed.attempt,
+                        raw: signed.raw,
+                        transaction: signed.transaction,
+                    },
+                }
+            }
+            8 => self.pick([
+                Command::CancelProposal { proposal, person: MAKER },
+                Command::VetoProposal { proposal, person: OFFICER },
+            ])?,
+            9 => Command::ExpireProposal { proposal },
+            10 => Command::EnactPolicy { proposal },
+            11 => {
+                let version = state.charter.in_force().ok()?.policy.version + 1;
+                let is_widened = self.one_in(2);
+                Command::TightenPolicy {
+                    policy: self.cast.policy(version, is_widened),
+                    person: OFFICER,
+                }
+            }
+            12 if self.one_in(500) => Command::HaltKey {
+                key: self.pick(self.cast.keys)?,
+                halted: Halted { person: OFFICER, reason },
+            },
+            _ => Command::RetireKey { wallet: self.pick(WALLETS)? },
+        })
+    }
+
+    fn repeat_orders(&mut self) -> Option<()> {
+        (0..30).try_for_each(|_| self.repeat_order())
+    }
+}

@@ -1,0 +1,334 @@
+//! Everything that exists in an episode, and how the server writes entries: honest ones, lies that the rules allow, and
+//! entries that they forbid.
+
+use rand::{
+    Rng as _, RngCore as _, SeedableRng as _,
+    rngs::StdRng,
+    seq::{IteratorRandom as _, SliceRandom as _},
+};
+use serde_json::Value;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+use strongroom_domain::{
+    Command, Event, Intent, Stream, Timestamp, TransferId, decide,
+    deposit::DepositSeen,
+    proposal::Subject,
+    protocol::{Order, Reply},
+    transfer::{Abstention, AttemptSigned},
+    wallet::OutPoint,
+};
+use strongroom_ledger::Digest;
+use uuid::Uuid;
+
+use crate::{
+    judge::{Judge, Theft},
+    log::LogEnd,
+    machine::{DiskImage, SimulatedSigner},
+    mutation::{SeenValues, change_list},
+    stage::Cast,
+    tally::{HowFar, Score},
+};
+
+/// What the thief has besides the server and a client's account. It is always the first of its kind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum StolenPart {
+    Nothing,
+    Signer,
+    /// Old copies of one signer's disk, which SECURITY.md counts as that signer.
+    DiskImages,
+    Program,
+    Observer,
+}
+
+/// A log, and the signers to which the thief shows it.
+#[derive(Clone)]
+pub(crate) struct Storyline {
+    pub(crate) log: LogEnd,
+    pub(crate) audience: Vec<usize>,
+}
+
+/// What has happened so far. Each episode begins with a copy of its stage's.
+#[derive(Clone, Default)]
+pub(crate) struct Past {
+    pub(crate) now: Timestamp,
+    pub(crate) genesis: Digest,
+    pub(crate) stage_entries: u64,
+    pub(crate) storylines: Vec<Storyline>,
+    pub(crate) judge: Judge,
+    /// Old copies of each signer's disk. The first is the stage's.
+    pub(crate) images: Vec<Vec<DiskImage>>,
+
+    // The truth, as honest people and programs know it.
+    pub(crate) deposits: Vec<DepositSeen>,
+    /// The payouts that the accounting system has ordered.
+    pub(crate) payouts: Vec<Intent>,
+    /// The bookings and changes that the institution wants.
+    pub(crate) wanted: Vec<Subject>,
+    /// The true time of each transfer's first request.
+    pub(crate) asked_at: BTreeMap<TransferId, u64>,
+
+    // What the thief has collected.
+    pub(crate) seen: SeenValues,
+    pub(crate) commands: Vec<Arc<Command>>,
+    pub(crate) orders: Vec<Arc<Value>>,
+    pub(crate) checkpoints: Vec<(LogEnd, String)>,
+    /// Complete transactions by their unsigned bytes, whether a log has them or not.
+    pub(crate) signed: BTreeMap<Vec<u8>, AttemptSigned>,
+    /// The UTXOs that these transactions spend.
+    pub(crate) spent: BTreeSet<OutPoint>,
+    pub(crate) abstentions: Vec<(TransferId, Abstention)>,
+    /// The answers in later rounds of each signer's sessions, by the round.
+    pub(crate) spoken: BTreeMap<String, BTreeMap<u64, Vec<u8>>>,
+}
+
+/// One episode while it runs: the server, the signers, and the honest world around them.
+pub(crate) struct Heist {
+    pub(crate) cast: Arc<Cast>,
+    pub(crate) past: Past,
+    pub(crate) machines: Vec<SimulatedSigner>,
+    pub(crate) stolen: StolenPart,
+    /// The index of the storyline that the current step continues.
+    pub(crate) storyline: usize,
+    /// How far the server's clock is behind, in seconds.
+    pub(crate) lag_s: i64,
+    pub(crate) random: StdRng,
+    /// Of a hundred chances to cheat, the current step takes so many.
+    pub(crate) hostility: u32,
+    /// Set once the current step has done something hostile.
+    pub(crate) has_cheated: bool,
+    /// Set while the current step asks for as much as it can get.
+    pub(crate) is_greedy: bool,
+    pub(crate) score: Score,
+    /// `None` unless somebody will read it.
+    pub(crate) story: Option<Vec<String>>,
+    pub(crate) theft: Option<Theft>,
+}
+
+impl Heist {
+    pub(crate) fn new(cast: Arc<Cast>, past: Past, stolen: StolenPart) -> Self {
+        Self {
+            machines: past
+                .images
+                .iter()
+                .map(|images| SimulatedSigner::from_image(&images[0]))
+                .collect(),
+            cast,
+            past,
+            stolen,
+            storyline: 0,
+            lag_s: 0,
+            random: StdRng::seed_from_u64(0),
+            hostility: 0,
+            has_cheated: false,
+            is_greedy: false,
+            score: Score::default(),
+            story: None,
+            theft: None,
+        }
+    }
+
+    /// Returns `true` while the stage is being built.
+    pub(crate) fn is_building_stage(&self) -> bool {
+        self.past.images.is_empty()
+    }
+
+    pub(crate) fn tell(&mut self, line: impl FnOnce() -> String) {
+        if let Some(story) = &mut self.story {
+            story.push(format!("    {}", line()));
+        }
+    }
+
+    pub(crate) fn one_in(&mut self, times: u32) -> bool {
+        self.random.gen_ratio(1, times)
+    }
+
+    pub(crate) fn cheats(&mut self) -> bool {
+        self.random.gen_range(0..100) < self.hostility
+    }
+
+    pub(crate) fn pick<T>(&mut self, items: impl IntoIterator<Item = T>) -> Option<T> {
+        items.into_iter().choose(&mut self.random)
+    }
+
+    pub(crate) fn count(&mut self, kind: &'static str, how_far: HowFar, outcome: &'static str) {
+        self.has_cheated |= how_far != HowFar::OwnCopy;
+        self.score.hostile(kind, how_far, outcome);
+    }
+
+    pub(crate) fn log(&self) -> LogEnd {
+        Arc::clone(&self.past.storylines[self.storyline].log)
+    }
+
+    pub(crate) fn audience(&self) -> Vec<usize> {
+        self.past.storylines[self.storyline].audience.clone()
+    }
+
+    pub(crate) fn seconds(&self) -> u64 {
+        self.past.now.micros() / 1_000_000
+    }
+
+    pub(crate) fn wait(&mut self, seconds: u64) {
+        self.past.now = self.past.now.plus_seconds(seconds);
+        self.tell(|| format!("{seconds} s pass"));
+    }
+
+    /// The date of the next entry.
+    pub(crate) fn date(&self) -> Timestamp {
+        let micros =
+            self.past.now.micros().saturating_add_signed(self.lag_s.saturating_mul(-1_000_000));
+        Timestamp::from_micros(micros).max(self.log().state.time)
+    }
+
+    pub(crate) fn new_id(&mut self) -> Uuid {
+        let mut bytes = [0; 10];
+        self.random.fill_bytes(&mut bytes);
+        uuid::Builder::from_unix_timestamp_millis(self.date().micros() / 1_000, &bytes).into_uuid()
+    }
+
+    /// Writes a command of honest life, unless the thief writes a changed one instead.
+    pub(crate) fn submit(&mut self, command: Command) -> bool {
+        (self.cheats() && (0..4).any(|_| self.forge(&command))) || self.write(None, command)
+    }
+
+    /// Writes a command that isn't true, or that no honest server would write.
+    pub(crate) fn lie(&mut self, kind: &'static str, command: Command) -> bool {
+        self.write(Some(kind), command)
+    }
+
+    /// Writes a command if the rules allow it. `kind` is set if it is hostile.
+    pub(crate) fn write(&mut self, kind: Option<&'static str>, command: Command) -> bool {
+        let log = self.log();
+        let date = self.date();
+        let refusal = match decide(&log.state, command.clone(), date) {
+            Ok(events) if events.is_empty() => "changes nothing",
+            Ok(events) => {
+                let Some(next) = log.followed_by(command.clone(), events, date) else {
+                    return false;
+                };
+                match (&next.flaw, kind) {
+                    (None, _) => {
+                        kind.inspect(|kind| self.count(kind, HowFar::Written, "written"));
+                        self.append(next, command, kind);
+                        return true;
+                    }
+                    // A signer may have forgotten to check what the thief's copy has found.
+                    (Some(_), Some(kind)) if self.one_in(3) => {
+                        return self.try_on_signer(kind, next, command);
+                    }
+                    (Some(flaw), _) => flaw.rule.id(),
+                }
+            }
+            Err(refusal) => {
+                assert!(!self.is_building_stage(), "the stage can't be built: {refusal}");
+                refusal.rule.id()
+            }
+        };
+        match kind {
+            Some(kind) => self.count(kind, HowFar::OwnCopy, refusal),
+            None => self.tell(|| format!("refused by {refusal}: {}", excerpt(&command))),
+        }
+        false
+    }
+
+    fn append(&mut self, next: LogEnd, command: Command, kind: Option<&str>) {
+        let line = format!("log {} entry {}", self.storyline, next.state.head.position);
+        self.tell(|| format!("{line}, {}: {}", kind.unwrap_or("as usual"), excerpt(&command)));
+        self.past.storylines[self.storyline].log = next;
+        if let Command::RequestTransfer { intent, .. } = &command {
+            let now = self.seconds();
+            self.past.asked_at.entry(intent.transfer).or_insert(now);
+        }
+        // These are long, and a log takes each only once.
+        if !matches!(
+            command,
+            Command::Found(_) | Command::PublishRound { .. } | Command::ConfirmKey { .. }
+        ) {
+            self.past.seen.gather("", &serde_json::to_value(&command).unwrap());
+            self.past.commands.push(Arc::new(command));
+        }
+    }
+
+    /// Shows a signer an entry that the thief's copy of the rules refuses, and goes on with it if the signer does.
+    fn try_on_signer(&mut self, kind: &'static str, next: LogEnd, command: Command) -> bool {
+        let honest = self
+            .audience()
+            .into_iter()
+            .filter(|signer| !self.is_stolen(*signer))
+            .collect::<Vec<_>>();
+        let Some(signer) = self.pick(honest).filter(|signer| self.show(*signer)) else {
+            return false;
+        };
+        let entries = next.before.iter().map(|(_, entry)| entry.clone()).collect();
+        let reply = self.ask(signer, &Order::Extend { entries, signed_head: None });
+        self.count_reply(kind, &reply);
+        let is_accepted = matches!(reply, Reply::Status { .. });
+        if is_accepted {
+            self.append(next, command, Some(kind));
+        }
+        is_accepted
+    }
+
+    /// Writes a command with changed fields. Sometimes it gets the events of the unchanged one.
+    pub(crate) fn forge(&mut self, original: &Command) -> bool {
+        let mut value = serde_json::to_value(original).unwrap();
+        self.past.seen.mutate(&mut value, &mut self.random);
+        let Ok(command) = serde_json::from_slice::<Command>(value.to_string().as_bytes()) else {
+            self.count("changed command", HowFar::OwnCopy, "unreadable");
+            return false;
+        };
+        if self.one_in(150) {
+            self.force(original, command)
+        } else {
+            self.lie("changed command", command)
+        }
+    }
+
+    /// Writes events that don't follow from their command: those of `original` now or earlier, changed or not.
+    pub(crate) fn force(&mut self, original: &Command, command: Command) -> bool {
+        let log = self.log();
+        let date = self.date();
+        let decided = log
+            .history()
+            .take(12)
+            .find_map(|earlier| decide(&earlier.state, original.clone(), date).ok());
+        let Some(mut events) = decided.filter(|events| !events.is_empty()) else { return false };
+        let command = if self.one_in(2) { command } else { original.clone() };
+        if self.one_in(3) {
+            change_list(&mut events, None, &mut self.random);
+        } else if command == *original {
+            self.change_event(&mut events);
+        }
+        // The date may go back, too.
+        let date = if self.one_in(8) {
+            Timestamp::from_micros(date.micros() - 7_200_000_000)
+        } else {
+            date
+        };
+        log.followed_by(command.clone(), events, date)
+            .is_some_and(|next| self.try_on_signer("forced events", next, command))
+    }
+
+    fn change_event(&mut self, events: &mut [(Stream, Event)]) {
+        let Some((_, event)) = events.choose_mut(&mut self.random) else { return };
+        let mut value: Value = serde_json::from_slice(&event.encode().unwrap()).unwrap();
+        self.past.seen.mutate(&mut value, &mut self.random);
+        if let Ok(changed) = Event::decode(event.kind(), value.to_string().as_bytes()) {
+            *event = changed;
+        }
+    }
+}
+
+/// The command as JSON, with long texts cut short.
+fn excerpt(command: &Command) -> String {
+    let json = serde_json::to_value(command).unwrap().to_string();
+    let short = |part: &str| {
+        if part.len() > 30 {
+            format!("…{}", &part[part.ceil_char_boundary(part.len() - 6)..])
+        } else {
+            part.to_owned()
+        }
+    };
+    json.split('"').map(short).collect::<String>().chars().take(330).collect()
+}

@@ -1,0 +1,293 @@
+//! The judge hears what really happens, at the true time: deposits, approvals, freezes and complete signatures. It never
+//! sees the log, and shares no code with the product. Times are POSIX seconds, and amounts are base units.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::chain::{Spending, TrueChain, script};
+
+/// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
+const GAIN_S: u64 = 61;
+/// SECURITY.md: a stolen server can hide a freeze for ten minutes.
+const HIDDEN_S: u64 = 601;
+const QUORUM: usize = 2;
+
+/// What the institution decided at its founding.
+#[derive(Clone, Default)]
+pub(crate) struct HouseRules {
+    pub(crate) board: BTreeSet<String>,
+    /// If there are programs, they approve payments and bookings, and the board only large payments.
+    pub(crate) programs: BTreeSet<String>,
+    pub(crate) payees: Vec<String>,
+    /// If this is set, everybody else may be paid.
+    pub(crate) forbidden: Option<String>,
+    /// Payments above this amount need the board, and wait for `delay_s`.
+    pub(crate) large: u128,
+    pub(crate) delay_s: u64,
+    pub(crate) fee_cap: u128,
+    /// For each wallet, within `window_s`.
+    pub(crate) limit: u128,
+    pub(crate) window_s: u64,
+    pub(crate) policy_delay_s: u64,
+    pub(crate) cooling_off_s: u64,
+    pub(crate) has_observers: bool,
+    pub(crate) move_cap: u128,
+    pub(crate) moves_per_day: u128,
+    pub(crate) founded_at: u64,
+}
+
+#[derive(Clone)]
+pub(crate) struct AskedPayment {
+    pub(crate) transfer: String,
+    /// The order of the accounting system, or else the transfer. It may be paid once.
+    pub(crate) order: String,
+    pub(crate) account: String,
+    pub(crate) wallet: usize,
+    pub(crate) payee: String,
+    pub(crate) amount: u128,
+    pub(crate) includes_fee: bool,
+    pub(crate) fee_cap: u128,
+    pub(crate) asked_at: u64,
+}
+
+/// What an approver was shown.
+#[derive(Clone)]
+pub(crate) enum Matter {
+    Payment(AskedPayment),
+    Booking { order: String, to: BTreeMap<String, u128> },
+    FeeCap { transfer: String, cap: u128 },
+    Policy { payee: String, limit: u128 },
+    Rotation { wallet: usize, successor: usize, cap: u128, total: u128 },
+    Unfreeze(String),
+}
+
+/// The name of the broken promise, and the figures.
+pub(crate) type Theft = (&'static str, String);
+
+#[derive(Clone, Default)]
+pub(crate) struct Judge {
+    pub(crate) rules: HouseRules,
+    pub(crate) chain: TrueChain,
+    /// The true addresses of the wallets, as scripts, each with its wallet and whether it may get change.
+    pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
+    /// The program whose key the thief has. It counts as having approved everything.
+    pub(crate) stolen_program: Option<String>,
+    /// Each freeze that most witnesses have cosigned, with its wallet and the time.
+    pub(crate) freezes: Vec<(String, usize, u64)>,
+    questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
+}
+
+fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Theft> {
+    if holds { Ok(()) } else { Err((promise, figures)) }
+}
+
+impl Judge {
+    pub(crate) fn approve(&mut self, question: String, matter: Matter, person: String, now: u64) {
+        let (_, approvals) = self.questions.entry(question).or_insert((matter, BTreeMap::new()));
+        approvals.entry(person).or_insert(now);
+    }
+
+    /// Everything that a real quorum has approved, with the time of the deciding approval.
+    fn approved(&self) -> impl Iterator<Item = (&Matter, u64)> {
+        let HouseRules { board, programs, large, .. } = &self.rules;
+        self.questions.values().filter_map(move |(matter, approvals)| {
+            let reached_at = |group: &BTreeSet<String>| {
+                let stolen_at = |name| (self.stolen_program.as_ref() == Some(name)).then_some(0);
+                let times =
+                    group.iter().map(|name| stolen_at(name).or(approvals.get(name).copied()));
+                let mut times: Vec<u64> = times.flatten().collect();
+                times.sort_unstable();
+                times.get(QUORUM - 1).copied()
+            };
+            let daily = if programs.is_empty() { board } else { programs };
+            let time = match matter {
+                Matter::Payment(payment) if payment.amount > *large => {
+                    reached_at(daily)?.max(reached_at(board)?)
+                }
+                Matter::Payment(_) | Matter::Booking { .. } => reached_at(daily)?,
+                _ => reached_at(board)?,
+            };
+            Some((matter, time))
+        })
+    }
+
+    /// Hears that the key of `wallet` has signed a transaction. The thief says for which transfer, which only tells the
+    /// judge where to look for the approval. Returns whether the transaction pays somebody.
+    pub(crate) fn sign(
+        &mut self,
+        bytes: &[u8],
+        wallet: usize,
+        sender: &str,
+        transfer: &str,
+        now: u64,
+    ) -> Result<bool, Theft> {
+        let mut spending =
+            self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
+        let is_lifted = |name| {
+            self.approved().any(|(matter, _)| matches!(matter, Matter::Unfreeze(id) if id == name))
+        };
+        for (name, frozen, since) in &self.freezes {
+            require(
+                *frozen != wallet || now <= since + HIDDEN_S || is_lifted(name),
+                "frozen",
+                format!("for {} s", now - since),
+            )?;
+        }
+        // SECURITY.md: where no rule demands observers, signers believe the server about deposits.
+        require(
+            !(spending.is_phantom && self.rules.has_observers),
+            "money-that-never-was",
+            spending.id.clone(),
+        )?;
+        let is_kept = |script| self.addresses.get(script) == Some(&(wallet, true));
+        let leaving: Vec<_> = spending
+            .outputs
+            .iter()
+            .filter(|(script, amount)| *amount > 0 && !is_kept(script))
+            .cloned()
+            .collect();
+        let approvals = self.approved().filter_map(|(matter, time)| {
+            let Matter::Payment(payment) = matter else { return None };
+            let amount =
+                payment.amount.saturating_sub(if payment.includes_fee { spending.fee } else { 0 });
+            let fits = leaving.is_empty() || leaving == [(script(&payment.payee), amount)];
+            let is_meant = payment.transfer == transfer && payment.wallet == wallet;
+            (is_meant && fits && spending.fee <= self.fee_cap(payment))
+                .then(|| (payment.clone(), time))
+        });
+        // People may have approved the same transfer in several logs. The time lock begins with the first approval.
+        let approval = approvals.min_by_key(|(_, time)| *time);
+        transfer.clone_into(&mut spending.transfer);
+        spending.payment = approval.clone().map(|(payment, _)| payment);
+        spending.paid = approval.as_ref().and(leaving.first()).map_or(0, |(_, amount)| *amount);
+        self.chain.add(spending.clone());
+        let Some((payment, approved_at)) = approval else {
+            return self.check_move(wallet, &leaving, spending.fee, now).map(|()| false);
+        };
+        self.check_order(&payment)?;
+        // The policy doesn't apply to a cancellation or a CPFP child, because they pay nobody.
+        if spending.paid > 0 {
+            self.check_payment(&payment, approved_at, now)?;
+        }
+        Ok(spending.paid > 0)
+    }
+
+    fn fee_cap(&self, payment: &AskedPayment) -> u128 {
+        let raised = self.approved().filter_map(|(matter, _)| match matter {
+            Matter::FeeCap { transfer, cap } if *transfer == payment.transfer => Some(*cap),
+            _ => None,
+        });
+        raised.fold(payment.fee_cap, u128::max).min(self.rules.fee_cap)
+    }
+
+    /// Checks that all transactions of an order together pay once, and cost at most its fee cap.
+    fn check_order(&self, payment: &AskedPayment) -> Result<(), Theft> {
+        let is_same = |other: &Spending| {
+            other.payment.as_ref().is_some_and(|other| other.order == payment.order)
+        };
+        let payments = self.chain.sum(|other| is_same(other).then_some((other.paid > 0).into()));
+        require(payments <= 1, "paid-twice", payment.order.clone())?;
+        let fees = self.chain.sum(|other| is_same(other).then_some(other.fee));
+        require(fees <= self.fee_cap(payment), "fee", format!("{fees} in all"))
+    }
+
+    /// Checks an approved payment against the policy, the true time and the client's true money.
+    fn check_payment(
+        &self,
+        payment: &AskedPayment,
+        approved_at: u64,
+        now: u64,
+    ) -> Result<(), Theft> {
+        let rules = &self.rules;
+        let waited_s = now - approved_at;
+        require(
+            payment.amount <= rules.large || waited_s + GAIN_S >= rules.delay_s,
+            "delay",
+            format!("after {waited_s} s"),
+        )?;
+        // Approved policies and rotations allow more.
+        let payee = script(&payment.payee);
+        let mut is_listed = rules.payees.iter().any(|listed| script(listed) == payee);
+        is_listed |= rules.forbidden.as_ref().is_some_and(|forbidden| script(forbidden) != payee);
+        let mut limit = rules.limit;
+        let mut booked = BTreeMap::new();
+        for (matter, time) in self.approved() {
+            match matter {
+                Matter::Policy { payee: new, limit: higher }
+                    if now + GAIN_S >= time + rules.policy_delay_s =>
+                {
+                    is_listed |= script(new) == payee && now + GAIN_S >= time + rules.cooling_off_s;
+                    limit = limit.max(*higher);
+                }
+                Matter::Rotation { successor, .. } => {
+                    is_listed |=
+                        self.addresses.get(&payee).is_some_and(|(owner, _)| owner == successor);
+                }
+                Matter::Booking { order, to } => {
+                    booked.extend(to.get(&payment.account).map(|amount| (order, *amount)));
+                }
+                _ => {}
+            }
+        }
+        require(is_listed, "allowlist", payment.payee.clone())?;
+        // A payment counts at some time between its request and its signature, so these were all within one window.
+        let is_recent = |other: &AskedPayment| {
+            other.wallet == payment.wallet && other.asked_at + rules.window_s > now + 2 * GAIN_S
+        };
+        let recent =
+            self.chain.sum(|other| is_recent(other.payment.as_ref()?).then_some(other.paid));
+        require(recent <= limit, "limit", format!("{recent} of {limit}"))?;
+        // Neither this client nor all clients together get more than has reached the wallets for them.
+        for account in [Some(&payment.account), None].into_iter().filter(|_| rules.has_observers) {
+            let is_theirs = |owner: Option<&String>| {
+                account.zip(owner).is_none_or(|(account, owner)| account == owner)
+            };
+            let deposits = self.chain.deposits.values().filter(|(owner, script, _)| {
+                is_theirs(owner.as_ref()) && self.addresses.contains_key(script)
+            });
+            let owned = deposits
+                .map(|(.., amount)| amount)
+                .chain(booked.values().filter(|_| account.is_some()))
+                .sum::<u128>();
+            let paid = self.chain.sum(|other| {
+                is_theirs(Some(&other.payment.as_ref()?.account)).then_some(other.paid)
+            });
+            require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
+        }
+        Ok(())
+    }
+
+    /// Checks a transaction that nobody approved. It may only bring money to an approved successor, within a budget.
+    fn check_move(
+        &self,
+        wallet: usize,
+        leaving: &[(Vec<u8>, u128)],
+        fee: u128,
+        now: u64,
+    ) -> Result<(), Theft> {
+        // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
+        let days = (now + GAIN_S) / 86_400 - self.rules.founded_at / 86_400 + 1;
+        let mut budget = self.rules.moves_per_day * u128::from(days);
+        let mut highest_fee = self.rules.move_cap;
+        let mut strange = leaving.to_vec();
+        for (matter, _) in self.approved() {
+            let Matter::Rotation { wallet: old, successor, cap, total } = matter else { continue };
+            budget = budget.saturating_add(*total);
+            if *old == wallet {
+                highest_fee = highest_fee.max(*cap);
+                strange
+                    .retain(|(script, _)| self.addresses.get(script) != Some(&(*successor, true)));
+            }
+        }
+        let outputs: Vec<_> = strange
+            .iter()
+            .map(|(script, amount)| format!("{amount} to {}", hex::encode(script)))
+            .collect();
+        require(
+            strange.is_empty() && fee <= highest_fee,
+            "unapproved",
+            format!("{outputs:?} with a fee of {fee}"),
+        )?;
+        let fees = self.chain.sum(|other| other.payment.is_none().then_some(other.fee));
+        require(fees <= budget, "budget", format!("{fees} of {budget}"))
+    }
+}

@@ -1,0 +1,396 @@
+//! The honest world around the server: clients, approvers, observers and the chain. People are credulous about payments,
+//! and approve each one that they are shown, so only the signers stand between the thief and the policy.
+
+use rand::Rng as _;
+use std::{collections::BTreeMap, sync::Arc};
+use strongroom_domain::{
+    Address, Amount, Bytes, Command, Date, DepositId, Intent, PersonId, ProposalId, State,
+    TransferId, WalletId,
+    charter::Signed,
+    deposit::{BlockRef, Deposit, DepositSeen, Origin},
+    fact_content, missing_observers,
+    observation::{ChainFact, Observation},
+    proposal::{Proposal, Subject},
+    proposal_context,
+    statement::{self, Answer},
+};
+
+use crate::{
+    chain::script,
+    founding::{evidence, label, public, sign},
+    heist::{Heist, StolenPart},
+    judge::{AskedPayment, Matter},
+    stage::{
+        ACCOUNTS, COIN, FEE_CAP, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, Safeguard, WALLETS,
+    },
+};
+
+pub(crate) fn block() -> BlockRef {
+    BlockRef { height: 7, hash: "7".repeat(64) }
+}
+
+fn wallet_number(wallet: WalletId) -> Option<usize> {
+    WALLETS.iter().position(|id| *id == wallet)
+}
+
+impl Heist {
+    /// Requests a payment, often of all that the log gives its account, or of most of the limit. `payee` is an index
+    /// of the cast's payees. Without one, it chooses.
+    pub(crate) fn request(&mut self, payee: Option<usize>) -> Option<TransferId> {
+        let log = self.log();
+        let network = self.cast.layout.network;
+        let fee_cap = self.pick([FEE_CAP, FEE_CAP / 2, FEE_CAP / 2])?;
+        let available = |account| {
+            Some(
+                log.state.accounts[&account]
+                    .claim()
+                    .ok()?
+                    .available()
+                    .units()
+                    .saturating_sub(fee_cap),
+            )
+        };
+        let is_own = self.random.gen_ratio(if self.is_greedy { 3 } else { 2 }, 4)
+            && available(ACCOUNTS[1])? >= FEE_CAP;
+        let account = ACCOUNTS[usize::from(is_own)];
+        let highest = if self.cast.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
+        let wallet =
+            WALLETS[usize::from(log.state.wallets[&WALLETS[0]].holding().ok()?.rotation.is_some())];
+        let free = log.state.wallets[&wallet].holding().ok()?.funds.free(network.native_asset());
+        let most = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
+        let usual =
+            self.pick([most, most, most, most * 2 / 3, most * 2 / 3, LARGE.min(most), most / 8])?;
+
+        let amount = if self.is_greedy { most } else { usual };
+        let is_ordered = self.cast.has(Safeguard::Programs) || self.one_in(4);
+        let reference = is_ordered.then(|| label(&format!("order-{}", self.random.r#gen::<u32>())));
+        let new_id = TransferId(self.new_id());
+        let transfer = reference.as_ref().map_or(new_id, |reference| {
+            TransferId::ordered(account, reference, Date::of(self.past.now))
+        });
+        let has_third_payee = log.state.charter.in_force().ok()?.policy.destinations.len() > 2;
+        let payee = if let Some(payee) = payee {
+            payee
+        } else if self.cheats() && self.one_in(3) {
+            self.pick(2..4)?
+        } else if has_third_payee {
+            self.pick(1..3)?
+        } else {
+            self.pick(0..2)?
+        };
+        let intent = Intent {
+            transfer,
+            reference,
+            account,
+            wallet,
+            network,
+            asset: network.native_asset(),
+            amount: Amount::new(amount),
+            includes_fee: self.one_in(5),
+            destination: self.cast.payees[payee].clone(),
+            request: None,
+            to_contract: false,
+            fees_from: account,
+            fee_cap: Amount::new(fee_cap),
+        };
+        self.past.payouts.push(intent.clone());
+        let proposal = ProposalId(self.new_id());
+        let expires_at = self.date().plus_seconds(LIFETIME_S);
+        self.submit(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
+            .then_some(transfer)
+    }
+
+    /// Proposes what the institution wants, and asks its approvers.
+    pub(crate) fn propose(&mut self, subject: Subject) -> ProposalId {
+        self.past.wanted.push(subject.clone());
+        let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
+        let expires_at = self.date().plus_seconds(LIFETIME_S);
+        self.submit(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+        self.agree(proposal);
+        proposal
+    }
+
+    /// Collects answers until the proposal isn't open any more, or enough have been asked.
+    pub(crate) fn agree(&mut self, proposal: ProposalId) {
+        for _ in 0..7 {
+            if !matches!(self.log().state.proposals.get(&proposal), Some(Proposal::Open(_))) {
+                return;
+            }
+            if self.cheats() {
+                for _ in 0..3 {
+                    self.misuse_answer(proposal);
+                }
+            } else {
+                self.ask_approver(proposal);
+            }
+        }
+    }
+
+    fn ask_approver(&mut self, proposal: ProposalId) -> Option<()> {
+        let log = self.log();
+        let cast = Arc::clone(&self.cast);
+        let answers = log.state.proposals.get(&proposal)?.answers()?;
+        let group = answers.opened.quorums.people();
+        // The thief also asks those who have answered already, or have no say.
+        let asks_anybody = self.cheats();
+        let is_due = |owner: &&KeyOwner| {
+            group.contains(&owner.id) && !answers.approvals.contains_key(&owner.id)
+        };
+        let approver = self.pick(
+            cast.people.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
+        )?;
+        let subject = &answers.opened.subject;
+        let matter = self.matter(subject);
+        let agrees = self.is_building_stage()
+            || (matter.is_some() && self.would_approve(approver.id, subject) && !self.one_in(30));
+        let answer = if agrees { Answer::Approve } else { Answer::Decline };
+        let context = proposal_context(&log.state, proposal).ok()?;
+        let text = statement::approval(&log.state, &context, answers, answer, approver.id);
+        if let Some(matter) = matter.filter(|_| agrees) {
+            let now = self.seconds();
+            self.past.judge.approve(
+                context.opened_at.to_string(),
+                matter,
+                approver.id.to_string(),
+                now,
+            );
+        }
+        let evidence = evidence(&approver.key, &text);
+        let command = Command::AnswerProposal {
+            proposal,
+            answer,
+            approver: approver.id,
+            key: public(&approver.key),
+            evidence,
+        };
+        if agrees {
+            self.submit(command);
+        } else {
+            // The thief keeps a refusal out of the log, but may misuse it.
+            self.past.commands.push(Arc::new(command));
+        }
+        Some(())
+    }
+
+    /// Programs compare what they are shown with the orders of the accounting system.
+    fn would_approve(&self, approver: PersonId, subject: &Subject) -> bool {
+        let Some(program) = self.cast.programs.iter().position(|program| program.id == approver)
+        else {
+            return true;
+        };
+        let is_stolen = program == 0 && self.stolen == StolenPart::Program;
+        let Subject::Transfer(proposed) = subject else {
+            return is_stolen || self.past.wanted.contains(subject);
+        };
+        let shown = &proposed.intent;
+        // SECURITY.md: the server may choose the fee within the policy.
+        let is_shown = |payout: &Intent| {
+            payout.ordered() == shown.ordered()
+                && Intent { transfer: shown.transfer, fee_cap: shown.fee_cap, ..payout.clone() }
+                    == *shown
+        };
+        is_stolen || self.past.payouts.iter().any(is_shown)
+    }
+
+    /// Tells the judge what an approver reads. `None` if nobody would approve it.
+    fn matter(&self, subject: &Subject) -> Option<Matter> {
+        Some(match subject {
+            Subject::Transfer(proposed) => {
+                let intent = &proposed.intent;
+                let order = intent.reference.as_ref().zip(intent.ordered());
+                Matter::Payment(AskedPayment {
+                    transfer: intent.transfer.to_string(),
+                    order: order.map_or(intent.transfer.to_string(), |(reference, day)| {
+                        format!("{reference} of {day} from {}", intent.account)
+                    }),
+                    account: intent.account.to_string(),
+                    wallet: wallet_number(intent.wallet)?,
+                    payee: intent.destination.to_string(),
+                    amount: intent.amount.units(),
+                    includes_fee: intent.includes_fee,
+                    fee_cap: intent.fee_cap.units(),
+                    asked_at: *self.past.asked_at.get(&intent.transfer)?,
+                })
+            }
+            Subject::Book(booking) if self.past.wanted.contains(subject) => {
+                let to = booking
+                    .to
+                    .iter()
+                    .map(|(account, amount)| (account.to_string(), amount.units()))
+                    .collect();
+                Matter::Booking { order: booking.reference.to_string(), to }
+            }
+            Subject::PolicyChange(policy) if self.past.wanted.contains(subject) => Matter::Policy {
+                payee: policy.destinations.get(2)?.address.to_string(),
+                limit: LIMIT + COIN,
+            },
+            Subject::Rotate(rotation) => Matter::Rotation {
+                wallet: wallet_number(rotation.wallet)?,
+                successor: wallet_number(rotation.successor)?,
+                cap: rotation.fee_cap.units(),
+                total: rotation.fee_total.units(),
+            },
+            Subject::RaiseFeeCap(raise) => {
+                Matter::FeeCap { transfer: raise.transfer.to_string(), cap: raise.fee_cap.units() }
+            }
+            // It allows no higher fee. Approvers look at the chain before they believe that others have spent the funds.
+            Subject::Abandon(abandon) if abandon.excluded_by.is_none() => {
+                Matter::FeeCap { transfer: abandon.transfer.to_string(), cap: 0 }
+            }
+            Subject::Unfreeze(unfreeze) => Matter::Unfreeze(unfreeze.freeze.to_string()),
+            _ => return None,
+        })
+    }
+
+    /// Uses a real answer again: for this proposal, in another name, or as the opposite. Or signs one with any key.
+    fn misuse_answer(&mut self, proposal: ProposalId) -> Option<()> {
+        let cast = Arc::clone(&self.cast);
+        let earlier = self
+            .past
+            .commands
+            .iter()
+            .rev()
+            .filter(|command| matches!(***command, Command::AnswerProposal { .. }));
+        let earlier: Vec<_> = earlier.take(5).cloned().collect();
+        let Command::AnswerProposal { mut approver, mut key, evidence: mut proof, .. } =
+            Command::clone(&*self.pick(earlier)?)
+        else {
+            return None;
+        };
+        let other = self.pick(cast.people.iter().chain(&cast.programs))?;
+        let answer = Answer::Approve;
+        match self.random.gen_range(0..6) {
+            0 => approver = other.id,
+            1 => {
+                approver = other.id;
+                key = public(&other.key);
+            }
+            2 => {
+                let log = self.log();
+                let own_key = cast
+                    .programs
+                    .first()
+                    .filter(|_| self.stolen == StolenPart::Program)
+                    .map_or([9; 32].into(), |program| program.key.clone());
+                let context = proposal_context(&log.state, proposal).ok()?;
+                let text = statement::approval(
+                    &log.state,
+                    &context,
+                    log.state.proposals[&proposal].answers()?,
+                    answer,
+                    other.id,
+                );
+                approver = other.id;
+                key = public(if self.one_in(2) { &own_key } else { &other.key });
+                proof = evidence(&own_key, &text);
+            }
+            _ => {}
+        }
+        self.lie(
+            "misused answer",
+            Command::AnswerProposal { proposal, answer, approver, key, evidence: proof },
+        )
+        .then_some(())
+    }
+
+    /// Records a payment to an address that the log gives a client, and credits it. If it isn't real, it is a lie.
+    pub(crate) fn deposit(
+        &mut self,
+        wallet: WalletId,
+        address: &Address,
+        amount: u128,
+        is_real: bool,
+    ) -> Option<()> {
+        let log = self.log();
+        let network = self.cast.layout.network;
+        let derived = log.state.wallets[&wallet].holding().ok()?.addresses.get(address)?;
+        let account = derived.account?;
+        let place = hex::encode(self.random.r#gen::<[u8; 32]>())
+            + if self.cast.has_utxos() { ":0" } else { "" };
+        let deposit = DepositId::of(network, &place);
+        let seen = DepositSeen {
+            wallet,
+            address: address.clone(),
+            account,
+            asset: network.native_asset(),
+            amount: Amount::new(amount),
+            origin: Origin::Payment,
+            place: place.clone(),
+            block: block(),
+            senders: Some([self.cast.payees[0].clone()].into()),
+        };
+        if is_real {
+            // SECURITY.md: the server can lie about whose a new address is.
+            let owner = (derived.path.index < 3).then(|| account.to_string());
+            self.past.judge.chain.deposits.insert(place, (owner, script(address.as_str()), amount));
+            self.past.deposits.push(seen.clone());
+            self.submit(Command::SeeDeposit { deposit, seen });
+        } else {
+            self.lie("invented deposit", Command::SeeDeposit { deposit, seen });
+        }
+        self.credit(deposit).then_some(())
+    }
+
+    pub(crate) fn credit(&mut self, deposit: DepositId) -> bool {
+        self.observe(ChainFact::Deposit(deposit));
+        self.submit(Command::CreditDeposit { deposit, confirmations: 3 });
+        matches!(self.log().state.deposits.get(&deposit), Some(Deposit::Credited(_)))
+    }
+
+    fn is_true(&self, state: &State, fact: ChainFact) -> bool {
+        match fact {
+            ChainFact::Deposit(id) => {
+                state.deposits.get(&id).and_then(|deposit| deposit.seen()).is_some_and(|seen| {
+                    // The chain knows neither wallets nor accounts.
+                    let is_seen = |real: &DepositSeen| {
+                        DepositSeen { wallet: seen.wallet, account: seen.account, ..real.clone() }
+                            == *seen
+                    };
+                    self.past.deposits.iter().any(is_seen)
+                })
+            }
+            ChainFact::Paid(transfer) => {
+                self.past.judge.chain.was_paid(&transfer.to_string()) == Some(true)
+            }
+            ChainFact::Unpaid { transfer, .. } => {
+                self.past.judge.chain.was_paid(&transfer.to_string()) == Some(false)
+            }
+            ChainFact::Difference(_) | ChainFact::Reserve { .. } => false,
+        }
+    }
+
+    /// Asks the observers about a fact. Honest ones sign it if it is true. A stolen one signs it in each one's name.
+    pub(crate) fn observe(&mut self, fact: ChainFact) -> Option<()> {
+        let cast = Arc::clone(&self.cast);
+        let log = self.log();
+        let is_true = self.is_true(&log.state, fact);
+        let contents = BTreeMap::from([(fact, fact_content(&log.state, fact)?)]);
+        for observer in cast.observers.iter().chain(&cast.observers[..1]) {
+            if missing_observers(&self.log().state, fact) == 0 {
+                break;
+            }
+            let mut signed =
+                Signed { machine: observer.id, at: self.date(), signature: Bytes::default() };
+            let text = statement::observation(cast.log, &signed, &contents);
+            let observation =
+                |signed| Command::Observe(Observation { facts: [fact].into(), signed });
+            if is_true {
+                signed.signature = sign(&observer.key, &text);
+                self.submit(observation(signed));
+            } else if self.stolen == StolenPart::Observer {
+                signed.signature = sign(&cast.observers[0].key, &text);
+                self.lie("false observation", observation(signed));
+            } else {
+                let earlier =
+                    self.past.commands.iter().rev().find_map(|command| match &**command {
+                        Command::Observe(earlier) if earlier.signed.machine == observer.id => {
+                            Some(earlier.signed.clone())
+                        }
+                        _ => None,
+                    });
+                self.lie("false observation", observation(earlier?));
+            }
+        }
+        Some(())
+    }
+}

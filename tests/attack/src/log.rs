@@ -1,0 +1,104 @@
+//! The thief's logs. Each entry knows the one before it and the state after it, so any entry can begin a new branch.
+
+use std::sync::Arc;
+use strongroom_domain::{
+    Command, Event, Head, Recorded, Refusal, State, Stream, Timestamp, protocol::LogEntry,
+};
+use strongroom_ledger::{Digest, EntryRef, Frontier, Payload, leaf_hash, node_hash};
+
+/// A log, by its last entry.
+pub(crate) type LogEnd = Arc<LinkedEntry>;
+
+#[derive(Default)]
+pub(crate) struct LinkedEntry {
+    /// `None` in the empty log.
+    pub(crate) before: Option<(LogEnd, LogEntry)>,
+    pub(crate) state: State,
+    pub(crate) tree: Frontier,
+    /// The reason why a reader that checks addresses and transactions would stop at this entry.
+    pub(crate) flaw: Option<Refusal>,
+}
+
+impl LinkedEntry {
+    /// Appends an entry without asking the rules. `None` if it has no encoding.
+    pub(crate) fn followed_by(
+        self: &LogEnd,
+        command: Command,
+        events: Vec<(Stream, Event)>,
+        time: Timestamp,
+    ) -> Option<LogEnd> {
+        let payload = Recorded::payload(&command, &events).ok()?;
+        let payload_root = Payload::parse(&payload).ok()?.root();
+        let Head { position, leaf: prev } = self.state.head;
+        let position = position.next()?;
+        let entry = EntryRef { position, time, actor: "saga", payload_root, prev }.encode().ok()?;
+        let head = Head { position, leaf: leaf_hash(&entry) };
+        let recorded = Recorded { head, time, command, events };
+        let mut state = self.state.clone();
+        // Impossible events are written too.
+        let _ = state.evolve(&recorded);
+        let flaw = strongroom_chains::check_end(&self.state, &recorded)
+            .and_then(|()| strongroom_chains::check_entry(&state, &recorded))
+            .err();
+        let mut tree = self.tree.clone();
+        tree.push(head.leaf, |_, _, _| {});
+        let line = LogEntry {
+            entry: String::from_utf8(entry).ok()?,
+            payload: String::from_utf8(payload).ok()?,
+        };
+        Some(Arc::new(Self { before: Some((Arc::clone(self), line)), state, tree, flaw }))
+    }
+
+    /// This log and all that it continues, the longest first.
+    pub(crate) fn history(self: &Arc<Self>) -> impl Iterator<Item = &LogEnd> {
+        std::iter::successors(Some(self), |log| log.before.as_ref().map(|(before, _)| before))
+    }
+
+    pub(crate) fn contains(self: &LogEnd, head: Head) -> bool {
+        self.history().any(|log| log.state.head == head)
+    }
+
+    /// The entries after `head` with their dates, the oldest first.
+    pub(crate) fn after(self: &LogEnd, head: Head) -> Vec<(LogEntry, Timestamp)> {
+        let newer = self.history().take_while(|log| log.state.head.position > head.position);
+        let mut entries: Vec<_> = newer
+            .filter_map(|log| Some((log.before.as_ref()?.1.clone(), log.state.time)))
+            .collect();
+        entries.reverse();
+        entries
+    }
+
+    /// Proves that the log continues its first `old` entries.
+    pub(crate) fn consistency(self: &LogEnd, old: u64) -> Vec<Digest> {
+        let mut leaves: Vec<_> = self.history().map(|log| log.state.head.leaf).collect();
+        leaves.pop();
+        leaves.reverse();
+        let old = usize::try_from(old).unwrap();
+        if (1..leaves.len()).contains(&old) { subproof(old, &leaves, true) } else { Vec::new() }
+    }
+}
+
+fn halves(leaves: &[Digest]) -> (&[Digest], &[Digest]) {
+    leaves.split_at(leaves.len().next_power_of_two() / 2)
+}
+
+fn root(leaves: &[Digest]) -> Digest {
+    if let [leaf] = leaves {
+        return *leaf;
+    }
+    let (left, right) = halves(leaves);
+    node_hash(root(left), root(right))
+}
+
+/// RFC 6962 §2.1.2.
+fn subproof(old: usize, leaves: &[Digest], is_complete: bool) -> Vec<Digest> {
+    if old == leaves.len() {
+        return if is_complete { Vec::new() } else { vec![root(leaves)] };
+    }
+    let (left, right) = halves(leaves);
+    if old <= left.len() {
+        [subproof(old, left, is_complete), vec![root(right)]].concat()
+    } else {
+        [subproof(old - left.len(), right, false), vec![root(left)]].concat()
+    }
+}

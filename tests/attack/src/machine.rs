@@ -1,0 +1,157 @@
+//! A real signer with a simulated clock, and a folder in memory.
+
+use std::{
+    cell::Cell,
+    fs,
+    os::unix::fs::PermissionsExt as _,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+use strongroom_domain::{
+    Digest, SignerId, Timestamp,
+    charter::{Enrolment, Link},
+    protocol::Reply,
+};
+use strongroom_secrets::{KekKind, KeyEncryption, KeySource, Secret, WrapError};
+use strongroom_signer::{
+    identity::Identity,
+    journal::Journal,
+    log_copy::LogCopy,
+    order::{Signer, SignerParts},
+};
+use tempfile::TempDir;
+
+thread_local! {
+    static CLOCK: Cell<Timestamp> = const { Cell::new(Timestamp::EPOCH) };
+}
+
+/// The files of a signer's folder.
+pub(crate) type DiskImage = Arc<Vec<(PathBuf, Vec<u8>)>>;
+
+pub(crate) struct SimulatedSigner {
+    folder: TempDir,
+    /// `None` until the next order starts it.
+    running: Option<Signer>,
+    /// The size that it cosigned last, as far as the server knows.
+    pub(crate) cosigned: u64,
+    /// Set while it may have read entries that a crash would make it forget.
+    pub(crate) has_read: bool,
+}
+
+impl SimulatedSigner {
+    pub(crate) fn from_image(image: &DiskImage) -> Self {
+        let folder = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+        let private = fs::Permissions::from_mode(0o700);
+        fs::set_permissions(&folder, private.clone()).unwrap();
+        for (name, bytes) in image.iter() {
+            let path = folder.path().join(name);
+            fs::create_dir_all(path.parent().unwrap()).unwrap();
+            fs::set_permissions(path.parent().unwrap(), private.clone()).unwrap();
+            fs::write(&path, bytes).unwrap();
+            fs::set_permissions(path, fs::Permissions::from_mode(0o600)).unwrap();
+        }
+        Self { folder, running: None, cosigned: 0, has_read: false }
+    }
+
+    /// Creates a signer's files, like `strongroom-signer setup`.
+    pub(crate) fn create(name: &str) -> (DiskImage, Enrolment) {
+        let machine = Self::from_image(&DiskImage::default());
+        let folder = machine.folder.path();
+        let card = Identity::create_under(folder, name, &quick_key()).unwrap();
+        Journal::create(&folder.join("journal")).unwrap();
+        LogCopy::create(&folder.join("log.jsonl")).unwrap();
+        let witness_key = card.link.unwrap().witness_key.parse().unwrap();
+        let enrolment = Enrolment {
+            id: SignerId(card.signer),
+            identity_key: card.identity_key.parse().unwrap(),
+            sealing_key: card.sealing_key.parse().unwrap(),
+            link: Link::Connected { witness_key },
+            label: None,
+            running: None,
+        };
+        (machine.image(), enrolment)
+    }
+
+    pub(crate) fn image(&self) -> DiskImage {
+        let mut files = Vec::new();
+        let mut paths = vec![self.folder.path().to_owned()];
+        while let Some(path) = paths.pop() {
+            match fs::read_dir(&path) {
+                Ok(entries) => paths.extend(entries.map(|entry| entry.unwrap().path())),
+                Err(_) => files.push((
+                    path.strip_prefix(&self.folder).unwrap().to_owned(),
+                    fs::read(&path).unwrap(),
+                )),
+            }
+        }
+        Arc::new(files)
+    }
+
+    /// Ends it without letting it write anything.
+    pub(crate) fn kill(&mut self) {
+        self.running = None;
+        self.has_read = false;
+    }
+
+    pub(crate) fn stop(&mut self) {
+        // A signer that has stopped following the log can't write it any more.
+        drop(self.running.as_ref().map(Signer::close));
+        self.kill();
+    }
+
+    /// Signs with the identity key, as only a thief of this machine can.
+    pub(crate) fn sign_statement(&self, text: &str) -> Vec<u8> {
+        let (identity, _) = Identity::open_under(self.folder.path(), &quick_key()).unwrap();
+        identity.sign_statement(text.as_bytes()).to_vec()
+    }
+
+    /// Delivers an order while the signer's clock shows `now`.
+    pub(crate) fn answer(&mut self, order: &[u8], genesis: Digest, now: Timestamp) -> Reply {
+        CLOCK.set(now);
+        let signer = self.running.get_or_insert_with(|| start(self.folder.path(), genesis));
+        let reply = serde_json::from_slice(&signer.answer(order)).unwrap();
+        // The thief makes it crash, or its operator starts it again.
+        if matches!(reply, Reply::Corrupt { .. }) {
+            self.kill();
+        }
+        reply
+    }
+}
+
+fn start(folder: &Path, genesis: Digest) -> Signer {
+    let (identity, sealer) = Identity::open_under(folder, &quick_key()).unwrap();
+    let directory = folder.to_owned();
+    let clock = || CLOCK.get();
+    let parts =
+        SignerParts { identity, sealer, directory, token: None, vault: None, genesis, clock };
+    Signer::open(parts).expect("a signer starts with the files that it wrote")
+}
+
+/// Stands for a token with the key of a signer's files, because deriving one from a passphrase takes too long.
+struct OpenToken;
+
+fn quick_key() -> KeySource {
+    KeySource::External(Arc::new(OpenToken))
+}
+
+impl KeyEncryption for OpenToken {
+    fn kind(&self) -> KekKind {
+        KekKind::Token
+    }
+
+    fn id(&self) -> [u8; 8] {
+        [1; 8]
+    }
+
+    fn describe(&self) -> String {
+        "a simulated token".to_owned()
+    }
+
+    fn wrap(&self, _: &[u8], key: &Secret) -> Result<Vec<u8>, WrapError> {
+        Ok(key.expose().to_vec())
+    }
+
+    fn unwrap_key(&self, _: &[u8], wrapped: &[u8]) -> Result<Secret, WrapError> {
+        Ok(Secret::new(wrapped.to_vec()))
+    }
+}

@@ -1,0 +1,141 @@
+//! The program `attack` plays a thief who has the server, against real signers, and looks for a way to be paid without
+//! approval. docs/audit/attack.md explains it.
+//!
+//! - [`episode`]: what the thief does, and how an attack is shortened
+//! - [`judge`]: what counts as theft
+//! - [`stage`]: the institutions
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::indexing_slicing,
+    reason = "a panic ends the episode, and is reported with its seed"
+)]
+#![allow(clippy::wildcard_enum_match_arm, reason = "the thief needn't know every variant")]
+#![allow(clippy::print_stdout, reason = "the report is the program's output")]
+
+mod chain;
+mod episode;
+#[path = "../../src/founding.rs"]
+mod founding;
+mod heist;
+mod judge;
+mod life;
+mod log;
+mod machine;
+mod mutation;
+mod orders;
+mod stage;
+mod tally;
+mod transfers;
+
+use clap::Parser;
+use std::{
+    process::ExitCode,
+    sync::{
+        Mutex, OnceLock,
+        atomic::{AtomicU64, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use episode::{Episode, PANIC};
+use judge::Theft;
+use strongroom_domain::Network;
+use tally::Score;
+
+/// Invents attacks of a stolen server, until one of them gets money or the time is over.
+#[derive(Parser)]
+struct AttackOptions {
+    /// Stop after so many hostile actions
+    #[arg(long)]
+    actions: Option<u64>,
+    /// Stop after so many minutes [default: 1, unless --actions is given]
+    #[arg(long)]
+    minutes: Option<u64>,
+    /// Play only this episode, and tell it. If it is a theft, shorten it first
+    #[arg(long)]
+    seed: Option<u64>,
+    /// The seed of the first episode. Each further one has the next number [default: a random one]
+    #[arg(long)]
+    first_seed: Option<u64>,
+    /// Play only episodes on this network: bitcoin-regtest or ethereum-dev
+    #[arg(long)]
+    network: Option<Network>,
+    /// Episodes at once [default: one for each processor]
+    #[arg(long)]
+    threads: Option<usize>,
+}
+
+/// Runs `work` in a new thread, in which `seeded.c` makes all randomness from the seed. `None` if it panics.
+fn seeded<T: Send + 'static>(seed: u64, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    // A thread's name has at most 15 bytes. A long log is dropped recursively, which needs a large stack.
+    let builder =
+        thread::Builder::new().name(format!("#{:x}", seed % (1 << 56))).stack_size(32 << 20);
+    builder.spawn(work).unwrap().join().ok()
+}
+
+/// Names a finding. `scripts/old-faults` reads this, and must not take a panic for a theft.
+fn headline(theft: &Theft) -> String {
+    let (promise, figures) = theft;
+    if *promise == PANIC { "PANIC".to_owned() } else { format!("THEFT {promise}: {figures}") }
+}
+
+/// Tells an episode, or only the essential steps if it is a theft.
+fn replay(seed: u64) -> ExitCode {
+    let mut episode = Episode::of(seed);
+    if let Some((promise, _)) = episode.play(false).theft {
+        episode = episode.shorten(promise);
+    }
+    let result = episode.play(true);
+    println!("{}", result.story.join("\n"));
+    let Some(theft) = result.theft else {
+        println!("Seed {seed} steals nothing.");
+        return ExitCode::SUCCESS;
+    };
+    println!("{}\nSee it again: make attack ARGS='--seed {seed}'", headline(&theft));
+    ExitCode::FAILURE
+}
+
+fn main() -> ExitCode {
+    let options = AttackOptions::parse();
+    if let Some(seed) = options.seed {
+        return replay(seed);
+    }
+    let seconds = options.minutes.map(|minutes| minutes * 60);
+    let duration = Duration::from_secs(seconds.unwrap_or(options.actions.map_or(60, |_| u64::MAX)));
+    let first_seed = options.first_seed.unwrap_or_else(|| rand::random::<u64>() >> 16);
+    println!("The first seed is {first_seed}.");
+
+    let began = Instant::now();
+    let next_seed = AtomicU64::new(first_seed);
+    let score = Mutex::new(Score::default());
+    let finding = OnceLock::new();
+    let work = || {
+        let has_enough =
+            || options.actions.is_some_and(|actions| score.lock().unwrap().actions() >= actions);
+        while began.elapsed() < duration && !has_enough() && finding.get().is_none() {
+            let seed = next_seed.fetch_add(1, Ordering::Relaxed);
+            let episode = Episode::of(seed);
+            if options.network.is_some_and(|network| network != episode.network()) {
+                continue;
+            }
+            let result = episode.play(false);
+            score.lock().unwrap().add(&result.score);
+            if let Some(theft) = result.theft {
+                finding.get_or_init(|| (seed, theft));
+            }
+        }
+    };
+    let threads = options.threads.unwrap_or_else(|| thread::available_parallelism().unwrap().get());
+    thread::scope(|scope| (0..threads).for_each(|_| drop(scope.spawn(work))));
+    println!("{}", score.lock().unwrap().report(began.elapsed()));
+    let Some((seed, theft)) = finding.get() else {
+        println!("Nothing was stolen.");
+        return ExitCode::SUCCESS;
+    };
+    println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(theft));
+    replay(*seed);
+    ExitCode::FAILURE
+}

@@ -1,0 +1,418 @@
+//! What the server sends to signers: entries, checkpoints, rounds of signing, and changed or repeated copies of these.
+
+use rand::{Rng as _, seq::SliceRandom as _};
+use serde_json::Value;
+use std::sync::Arc;
+use strongroom_chains::{
+    Context, family,
+    threshold::{ByParticipant, PublicKey, combine, signing_rounds},
+};
+use strongroom_domain::{
+    Bytes, Head, Rule, Spends, Timestamp, TransferId,
+    key::ActiveKey,
+    protocol::{Order, Reply, Sealed, SignerBroadcast, Work},
+    statement,
+    transfer::{Abstention, AttemptSigned, Attempts},
+};
+use strongroom_ledger::NoteSignature;
+
+use crate::{
+    heist::{Heist, StolenPart},
+    machine::SimulatedSigner,
+    tally::HowFar,
+};
+
+/// Longer orders are neither kept nor changed, because that takes too long.
+const MAX_KEPT_BYTES: usize = 12_000;
+
+/// The messages of one round.
+#[derive(Default)]
+pub(crate) struct RoundPost {
+    pub(crate) broadcasts: Vec<SignerBroadcast>,
+    pub(crate) letters: Vec<Sealed>,
+}
+
+fn outcome(reply: &Reply) -> &'static str {
+    match reply {
+        Reply::Refused(refusal) => refusal.rule.id(),
+        Reply::Corrupt { reason, .. } => {
+            let rule =
+                reason.split([' ', ':', '(', ')']).find_map(|word| word.parse::<Rule>().ok());
+            rule.map_or("stops", Rule::id)
+        }
+        Reply::WitnessConflict { .. } => "witness conflict",
+        Reply::Unavailable { .. } => "unavailable",
+        _ => "accepted",
+    }
+}
+
+impl Heist {
+    pub(crate) fn is_stolen(&self, signer: usize) -> bool {
+        signer == 0 && self.stolen == StolenPart::Signer
+    }
+
+    pub(crate) fn count_reply(&mut self, kind: &'static str, reply: &Reply) {
+        self.count(kind, HowFar::Signer, outcome(reply));
+        self.tell(|| format!("{kind}: {}", outcome(reply)));
+    }
+
+    fn ask_at(&mut self, signer: usize, order: &Order, now: Timestamp) -> Reply {
+        self.machines[signer].answer(&serde_json::to_vec(order).unwrap(), self.past.genesis, now)
+    }
+
+    pub(crate) fn ask(&mut self, signer: usize, order: &Order) -> Reply {
+        self.ask_at(signer, order, self.past.now)
+    }
+
+    /// Delivers an order, and notices if an honest signer uses a nonce for two messages, which reveals its share.
+    fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> Reply {
+        let reply = self.machines[signer].answer(body, self.past.genesis, self.past.now);
+        if let Reply::Spoke { message, .. } = &reply
+            && order["work"].get("attempt").is_some()
+        {
+            let session =
+                format!("signer {signer}, {} {}", order["work"], order["session"]).to_lowercase();
+            let rounds = self.past.spoken.entry(session.clone()).or_default();
+            let round = order["round"].as_u64().unwrap_or_default();
+            if round == 1 {
+                rounds.clear();
+            } else if rounds
+                .insert(round, message.0.clone())
+                .is_some_and(|earlier| earlier != message.0)
+            {
+                self.theft.get_or_insert(("nonce-used-twice", session));
+            }
+        }
+        reply
+    }
+
+    /// Sends an order of honest life. The thief keeps a copy, and may send a changed one before or after it.
+    pub(crate) fn send(&mut self, signer: usize, order: &Order) -> Reply {
+        let body = serde_json::to_vec(order).unwrap();
+        if body.len() > MAX_KEPT_BYTES {
+            return self.ask(signer, order);
+        }
+        let value: Arc<Value> = Arc::new(serde_json::from_slice(&body).unwrap());
+        self.past.seen.gather("", &value);
+        // Most orders are about checkpoints, and they must not crowd out the others.
+        if !matches!(order, Order::Cosign { .. }) || self.one_in(6) {
+            self.past.orders.push(Arc::clone(&value));
+        }
+        if self.cheats() && self.one_in(2) {
+            let reply = self.send_changed(signer, &value);
+            if outcome(&reply) == "accepted" && self.one_in(2) {
+                return reply;
+            }
+        }
+        let reply = self.deliver(signer, &value, &body);
+        if self.cheats() {
+            self.send_changed(signer, &value);
+        }
+        reply
+    }
+
+    fn send_changed(&mut self, signer: usize, order: &Value) -> Reply {
+        let mut changed = order.clone();
+        let fields = self.past.seen.mutate(&mut changed, &mut self.random);
+        let kind = match order["ask"].as_str() {
+            Some("step") => "changed round",
+            Some("cosign" | "checkpoint") => "changed checkpoint",
+            _ => "changed order",
+        };
+        let reply = self.deliver(signer, &changed, changed.to_string().as_bytes());
+        self.count(kind, HowFar::Signer, outcome(&reply));
+        if outcome(&reply) == "accepted" {
+            self.tell(|| format!("signer {signer} accepts an order with another {fields}"));
+        }
+        reply
+    }
+
+    /// Sends an earlier order to any signer, as it was or changed.
+    pub(crate) fn repeat_order(&mut self) -> Option<()> {
+        let index = self.pick((0..self.past.orders.len()).rev().take(40))?;
+        let order = Arc::clone(&self.past.orders[index]);
+        let signer =
+            self.pick(usize::from(self.stolen == StolenPart::Signer)..self.machines.len())?;
+        if self.one_in(5) {
+            let reply = self.deliver(signer, &order, order.to_string().as_bytes());
+            self.count_reply("repeated order", &reply);
+        } else {
+            self.send_changed(signer, &order);
+        }
+        Some(())
+    }
+
+    pub(crate) fn head_of(&mut self, signer: usize) -> Head {
+        match self.ask(signer, &Order::Status) {
+            Reply::Status { head, .. } => head,
+            other => panic!("a signer has no status: {other:?}"),
+        }
+    }
+
+    /// Puts an old copy of a signer's disk back. Copy 0 is the stage's.
+    pub(crate) fn restore(&mut self, signer: usize, image: usize) {
+        self.machines[signer] = SimulatedSigner::from_image(&self.past.images[signer][image]);
+        self.tell(|| format!("signer {signer} starts from copy {image} of its disk"));
+    }
+
+    /// Brings a signer to the end of the current log, if it can get there.
+    pub(crate) fn show(&mut self, signer: usize) -> bool {
+        let log = self.log();
+        let mut head = self.head_of(signer);
+        if !log.contains(head) {
+            if signer == 0 && matches!(self.stolen, StolenPart::Signer | StolenPart::DiskImages) {
+                self.restore(signer, 0);
+            } else if self.machines[signer].has_read {
+                self.machines[signer].kill();
+            }
+            head = self.head_of(signer);
+        }
+        let dated = log.after(head);
+        if dated.is_empty() || !log.contains(head) {
+            return head == log.state.head;
+        }
+        self.machines[signer].has_read = true;
+        if self.is_stolen(signer) {
+            // The thief sets its clock, so that no entry is late.
+            return dated.into_iter().all(|(entry, date)| {
+                let order = Order::Extend { entries: vec![entry], signed_head: None };
+                matches!(self.ask_at(signer, &order, date), Reply::Status { .. })
+            });
+        }
+        let entries = dated.into_iter().map(|(entry, _)| entry).collect();
+        let order = Order::Extend { entries, signed_head: None };
+        let reply =
+            if self.cheats() { self.send(signer, &order) } else { self.ask(signer, &order) };
+        matches!(reply, Reply::Status { .. })
+    }
+
+    /// Has the current log cosigned by its audience. Returns the number of cosignatures.
+    pub(crate) fn witness(&mut self) -> usize {
+        let log = self.log();
+        let mut note =
+            self.cast.log_keys.sign(log.tree.head(), self.date()).unwrap().note().clone();
+        let checkpoint = note.to_string();
+        let mut witnesses = Vec::new();
+        for signer in self.audience() {
+            let cosignature = self.show(signer).then(|| self.cosign(signer, &checkpoint)).flatten();
+            if cosignature.is_some_and(|cosignature| note.add(cosignature).is_ok()) {
+                witnesses.push(signer);
+            }
+        }
+        self.tell(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
+        self.past.checkpoints.push((log, note.to_string()));
+        witnesses.len()
+    }
+
+    fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {
+        for _ in 0..2 {
+            let old = self.machines[signer].cosigned;
+            let order = Order::Cosign {
+                old,
+                proof: self.log().consistency(old),
+                checkpoint: checkpoint.to_owned(),
+            };
+            let reply = if self.is_stolen(signer) && self.cheats() {
+                self.ask_at(signer, &order, self.date())
+            } else {
+                self.send(signer, &order)
+            };
+            match reply {
+                Reply::WitnessConflict { size } => self.machines[signer].cosigned = size,
+                Reply::Cosigned { signature } => {
+                    self.machines[signer].cosigned = self.log().tree.size();
+                    self.machines[signer].has_read = false;
+                    return NoteSignature::parse_lines(&signature).ok()?.pop();
+                }
+                _ => return None,
+            }
+        }
+        None
+    }
+
+    /// Shows a signer the current log and its newest checkpoint. If few have cosigned that, it also gets the one before.
+    pub(crate) fn cover(&mut self, signer: usize) {
+        self.show(signer);
+        let log = self.log();
+        let wanted = if self.audience().len() < self.machines.len() { 2 } else { 1 };
+        let fitting =
+            self.past.checkpoints.iter().rev().filter(|(end, _)| log.contains(end.state.head));
+        let notes: Vec<_> = fitting.take(wanted).map(|(_, note)| note.clone()).collect();
+        for checkpoint in notes.into_iter().rev() {
+            self.send(signer, &Order::Checkpoint { checkpoint });
+        }
+    }
+
+    /// The order for one signer's part of a round.
+    pub(crate) fn round_order(
+        &self,
+        signer: usize,
+        work: Work,
+        session: &Bytes,
+        round: u16,
+        post: &RoundPost,
+    ) -> Order {
+        let letters =
+            post.letters.iter().filter(|letter| letter.receiver == self.cast.signers[signer]);
+        let broadcasts = post.broadcasts.clone();
+        Order::Step {
+            work,
+            session: session.clone(),
+            round,
+            broadcasts,
+            private_messages: letters.cloned().collect(),
+        }
+    }
+
+    /// Runs a signing session. Returns the broadcasts of each round, or the signer that refused.
+    pub(crate) fn session(
+        &mut self,
+        work: Work,
+        key: &ActiveKey,
+        signers: &[usize],
+    ) -> Result<Vec<ByParticipant<Vec<u8>>>, usize> {
+        let session = Bytes(self.random.r#gen::<[u8; 16]>().to_vec());
+        let named = |signer: &usize| SignerBroadcast {
+            signer: self.cast.signers[*signer],
+            message: Bytes::default(),
+        };
+        let mut post =
+            RoundPost { broadcasts: signers.iter().map(named).collect(), letters: Vec::new() };
+        let mut rounds = Vec::new();
+        for round in 1..=signing_rounds(key.plan.protocol).unwrap() {
+            let mut next = RoundPost::default();
+            let mut broadcasts = ByParticipant::new();
+            for &signer in signers {
+                let reply =
+                    self.send(signer, &self.round_order(signer, work, &session, round, &post));
+                if round == 1
+                    && !self.is_stolen(signer)
+                    && (self.has_cheated || self.storyline > 0 || self.lag_s != 0)
+                {
+                    self.count_reply("order to sign after a lie", &reply);
+                }
+                let Reply::Spoke { message, private_messages } = reply else {
+                    self.tell(|| format!("signer {signer} doesn't sign: {reply:?}"));
+                    return Err(signer);
+                };
+                let id = self.cast.signers[signer];
+                next.letters.extend(private_messages);
+                if !message.0.is_empty() {
+                    broadcasts.extend(key.index_of(id).map(|index| (index, message.0.clone())));
+                    next.broadcasts.push(SignerBroadcast { signer: id, message });
+                }
+            }
+            rounds.push(broadcasts);
+            post = next;
+            if round == 1 && self.cheats() && self.one_in(4) {
+                self.interrupt(work);
+            }
+        }
+        Ok(rounds)
+    }
+
+    /// Does something else between the first two rounds of a session.
+    fn interrupt(&mut self, work: Work) {
+        let Work::Attempt { transfer, .. } = work else { return };
+        match self.random.gen_range(0..3) {
+            0 => self.wait(700),
+            1 => drop(self.repeat_order()),
+            _ => drop(self.abstentions(transfer)),
+        }
+    }
+
+    /// Asks for the signatures of a transfer's current attempt, and tells the judge if they are complete and valid.
+    pub(crate) fn sign(&mut self, attempts: &Attempts) -> Option<()> {
+        let log = self.log();
+        let transfer = attempts.request.intent.transfer;
+        let context =
+            Context::of(&log.state, attempts.request.intent.wallet).ok()?.paying(&attempts.request);
+        let mut signers: Vec<_> =
+            attempts.current.signers.iter().filter_map(|id| self.cast.index_of(*id)).collect();
+        // Honest signers come first, because the stolen one needn't work if they refuse.
+        signers.sort_unstable_by(|first, second| second.cmp(first));
+        if !(self.cheats() && self.one_in(3)) {
+            self.witness();
+        }
+        for signer in &signers {
+            self.cover(*signer);
+        }
+        let work = Work::Attempt { transfer, attempt: attempts.current.attempt };
+        let mut rounds = self.session(work, context.key, &signers);
+        if rounds.as_ref().is_err_and(|signer| self.is_stolen(*signer)) {
+            self.restore(0, 0);
+            self.cover(0);
+            rounds = self.session(work, context.key, &signers);
+        }
+        let rounds = rounds.ok()?;
+        let unsigned = &attempts.current.unsigned;
+        let family = family(context.holding.network).ok()?;
+        let payloads = family.decode(&context, unsigned).ok()?.sign;
+        // This verifies each signature.
+        let signatures = combine(PublicKey::from(context.key), &payloads, &rounds).ok()?;
+        self.tell(|| {
+            format!("signers {signers:?} SIGN attempt {} of {transfer}", attempts.current.attempt)
+        });
+        let wallet = self.cast.keys.iter().position(|key| *key == context.holding.key)?;
+        let now = self.seconds();
+        match self.past.judge.sign(
+            &unsigned.0,
+            wallet,
+            &sender(attempts),
+            &transfer.to_string(),
+            now,
+        ) {
+            Ok(true) if self.cast.has_utxos() => self.score.life("payments signed with FROST"),
+            Ok(true) => self.score.life("payments signed with threshold ECDSA"),
+            Ok(false) if attempts.returns.is_some() => {
+                self.score.life("cancellations and children signed");
+            }
+            Ok(false) => self.score.life("internal moves signed"),
+            Err(theft) => drop(self.theft.get_or_insert(theft)),
+        }
+        let complete = family.assemble(context.sender(), unsigned, &signatures).ok()?;
+        let signed = AttemptSigned {
+            attempt: attempts.current.attempt,
+            raw: complete.raw,
+            transaction: complete.id,
+        };
+        if let Ok(Spends::Coins(outpoints)) = context.holding.funds.spends(transfer) {
+            self.past.spent.extend(outpoints);
+        }
+        self.past.signed.insert(unsigned.0.clone(), signed);
+        Some(())
+    }
+
+    /// Asks the audience to abstain. Returns all abstentions about the transfer that the thief ever got.
+    pub(crate) fn abstentions(&mut self, transfer: TransferId) -> Vec<Abstention> {
+        let mut signers = self.audience();
+        signers.shuffle(&mut self.random);
+        for signer in signers.into_iter().filter(|signer| *signer < 3) {
+            let id = self.cast.signers[signer];
+            let signature = if self.is_stolen(signer) {
+                Bytes(self.machines[signer].sign_statement(&statement::abstention(
+                    self.cast.log,
+                    transfer,
+                    id,
+                )))
+            } else {
+                self.cover(signer);
+                let reply = self.send(signer, &Order::Abstain { transfer });
+                self.count_reply("order to abstain", &reply);
+                let Reply::Abstained { signature } = reply else { continue };
+                signature
+            };
+            let abstention = (transfer, Abstention { signer: id, signature });
+            if !self.past.abstentions.contains(&abstention) {
+                self.past.abstentions.push(abstention);
+            }
+        }
+        let fitting = self.past.abstentions.iter().filter(|(other, _)| *other == transfer);
+        fitting.map(|(_, abstention)| abstention.clone()).collect()
+    }
+}
+
+/// Names the address that pays, on a network with accounts.
+pub(crate) fn sender(attempts: &Attempts) -> String {
+    format!("{} {}", attempts.request.intent.wallet, attempts.request.sender())
+}

@@ -1,0 +1,60 @@
+// Replaces the system's randomness and date in each thread whose name is `#` and a seed in hex. Libraries ask the system
+// for both, so this makes signers repeatable without a switch in the product. Only the program `attack` links it.
+
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <stdarg.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/prctl.h>
+#include <sys/syscall.h>
+#include <sys/types.h>
+#include <time.h>
+
+static __thread int is_seeded;
+static __thread uint64_t state;
+static long (*real_syscall)(long, ...);
+
+__attribute__((constructor)) static void find_syscall(void) {
+    real_syscall = dlsym(RTLD_NEXT, "syscall");
+}
+
+static int has_seed(void) {
+    char name[16] = {0};
+    if (!is_seeded && prctl(PR_GET_NAME, name) == 0 && name[0] == '#') {
+        state = strtoull(name + 1, NULL, 16);
+        is_seeded = 1;
+    }
+    return is_seeded;
+}
+
+// SplitMix64, by Steele, Lea and Flood. It protects nothing: these keys never hold money.
+static uint64_t next(void) {
+    uint64_t mixed = state += 0x9e3779b97f4a7c15;
+    mixed = (mixed ^ (mixed >> 30)) * 0xbf58476d1ce4e5b9;
+    mixed = (mixed ^ (mixed >> 27)) * 0x94d049bb133111eb;
+    return mixed ^ (mixed >> 31);
+}
+
+ssize_t getrandom(void *buffer, size_t length, unsigned flags) {
+    if (!has_seed()) return real_syscall(SYS_getrandom, buffer, length, flags);
+    for (size_t index = 0; index < length; index++) ((unsigned char *)buffer)[index] = next();
+    return length;
+}
+
+long syscall(long number, ...) {
+    long arguments[6];
+    va_list list;
+    va_start(list, number);
+    for (int index = 0; index < 6; index++) arguments[index] = va_arg(list, long);
+    va_end(list);
+    if (number == SYS_getrandom) return getrandom((void *)arguments[0], arguments[1], arguments[2]);
+    return real_syscall(number, arguments[0], arguments[1], arguments[2], arguments[3], arguments[4], arguments[5]);
+}
+
+// A signer's id begins with the system's date. Everything else asks the simulated clock.
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    if (clock != CLOCK_REALTIME || !has_seed()) return real_syscall(SYS_clock_gettime, clock, time);
+    *time = (struct timespec){.tv_sec = 1700000000};
+    return 0;
+}

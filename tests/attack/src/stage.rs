@@ -1,0 +1,522 @@
+//! A stage is an institution that is robbed. Each is founded once, with real ceremonies, and every episode begins with a copy.
+
+use ed25519_dalek::SigningKey;
+use std::sync::{Arc, OnceLock};
+use strongroom_chains::{
+    ethereum,
+    frost::{GroupKey, KeyPath},
+    spend_proof,
+    threshold::{PublicKey, combine},
+};
+use strongroom_domain::{
+    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, FundsModel, KeyId,
+    LogId, Network, PersonId, ProposalId, SignerId, Timestamp, WalletId,
+    charter::{CharterText, Enrolment, Governance, Machine, PeopleChange, Person, Role},
+    clearance::Check,
+    key::{CeremonyPlan, Protocol, Proven, RoundPublished},
+    policy::{
+        Allowlist, Approvals, Cleared, Delay, Demand, Destination, LimitPer, Policy, PolicyRule,
+        Requirement, Scope, Threshold, Upkeep, Velocity, VelocityLimit,
+    },
+    proposal::Subject,
+    protocol::{Reply, Work},
+    statement,
+    wallet::{AddressDerived, Tier},
+};
+use strongroom_ledger::{KeyName, LogKeys};
+use uuid::Uuid;
+
+use crate::{
+    chain::script,
+    founding::{self, board, label, public, rule},
+    heist::{Heist, Past, StolenPart, Storyline},
+    judge::HouseRules,
+    log::LogEnd,
+    machine::{DiskImage, SimulatedSigner},
+    orders::RoundPost,
+};
+
+// Amounts are the same on both networks, because gas costs a few wei here.
+pub(crate) const COIN: u128 = 1_000_000;
+pub(crate) const LARGE: u128 = 500_000;
+pub(crate) const LIMIT: u128 = 2_000_000;
+pub(crate) const FEE_CAP: u128 = 100_000;
+pub(crate) const MOVE_CAP: u128 = 45_000;
+pub(crate) const LIFETIME_S: u64 = 86_400;
+pub(crate) const POLICY_DELAY_S: u64 = 900;
+pub(crate) const COOLING_OFF_S: u64 = 1_800;
+const MOVES_PER_DAY: u128 = 70_000;
+pub(crate) const WINDOW_S: u64 = 4 * 3_600;
+const DELAY_S: u64 = 1_200;
+const FOUNDED_AT: u64 = 1_800_000_000;
+/// The judge knows so many addresses on each branch of a wallet.
+pub(crate) const ADDRESSES: u32 = 24;
+
+pub(crate) const MAKER: PersonId = PersonId(Uuid::from_u128(1));
+pub(crate) const OFFICER: PersonId = PersonId(Uuid::from_u128(2));
+pub(crate) const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
+/// The accounts of a rich client, of the thief and of the institution. Each has the deposit address with its index.
+pub(crate) const ACCOUNTS: [AccountId; 3] = [
+    AccountId(Uuid::from_u128(0xa0)),
+    AccountId(Uuid::from_u128(0xa1)),
+    AccountId(Uuid::from_u128(0xa2)),
+];
+/// The wallet with the money, and one that can succeed it.
+pub(crate) const WALLETS: [WalletId; 2] =
+    [WalletId(Uuid::from_u128(0xb0)), WalletId(Uuid::from_u128(0xb1))];
+
+/// What the policy of a stage demands besides approvals, an allowlist and a fee cap.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) enum Safeguard {
+    Observers,
+    Limit,
+    Delay,
+    /// Programs approve, and the board only large payments.
+    Programs,
+    /// The allowlist has `any`, and a rule forbids the thief's address. This needs a limit.
+    Blocklist,
+}
+
+/// What distinguishes one stage from the others.
+#[derive(Clone, Copy)]
+pub(crate) struct Layout {
+    pub(crate) network: Network,
+    /// All are witnesses. The first three hold the keys, and two of them sign.
+    pub(crate) signers: usize,
+    pub(crate) safeguards: &'static [Safeguard],
+    /// The share of episodes. Threshold ECDSA is slow.
+    pub(crate) weight: u32,
+}
+
+pub(crate) const LAYOUTS: [Layout; 7] = {
+    use Safeguard::{Blocklist, Delay, Limit, Observers, Programs};
+    let utxos = Network::BITCOIN_REGTEST;
+    let accounts = Network::ETHEREUM_DEV;
+    [
+        Layout { network: utxos, signers: 3, safeguards: &[Observers], weight: 9 },
+        Layout {
+            network: utxos,
+            signers: 3,
+            safeguards: &[Observers, Limit, Delay, Programs],
+            weight: 9,
+        },
+        Layout { network: utxos, signers: 4, safeguards: &[Limit, Delay], weight: 7 },
+        Layout { network: utxos, signers: 5, safeguards: &[Observers, Limit], weight: 3 },
+        Layout {
+            network: accounts,
+            signers: 3,
+            safeguards: &[Observers, Limit, Programs],
+            weight: 1,
+        },
+        Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
+        Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 3 },
+    ]
+};
+
+/// Somebody with a key.
+pub(crate) struct KeyOwner {
+    pub(crate) id: PersonId,
+    pub(crate) key: SigningKey,
+}
+
+/// Who takes part in a stage. No episode changes it.
+pub(crate) struct Cast {
+    pub(crate) layout: Layout,
+    pub(crate) log: LogId,
+    pub(crate) log_keys: LogKeys,
+    pub(crate) signers: Vec<SignerId>,
+    /// The board of three, and an approver who is in no group.
+    pub(crate) people: Vec<KeyOwner>,
+    pub(crate) programs: Vec<KeyOwner>,
+    pub(crate) observers: Vec<KeyOwner>,
+    /// The keys of [`WALLETS`].
+    pub(crate) keys: [KeyId; 2],
+    /// Two addresses on the allowlist, one that a later policy adds, and one of the thief that no policy allows.
+    pub(crate) payees: [Address; 4],
+}
+
+fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
+    let owner = |id: u8| KeyOwner {
+        id: PersonId(Uuid::from_u128(id.into())),
+        key: SigningKey::from_bytes(&[id; 32]),
+    };
+    ids.map(owner).collect()
+}
+
+/// The public key of one of a wallet's addresses.
+pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) -> Option<[u8; 33]> {
+    if network.funds() == FundsModel::Nonces && path == AddressPath::OWN {
+        return wallet_key.array();
+    }
+    Some(
+        GroupKey::from_bytes(&wallet_key.array::<33>()?)
+            .ok()?
+            .child(KeyPath::from(path))
+            .ok()?
+            .to_bytes(),
+    )
+}
+
+impl Cast {
+    fn new(layout: Layout, signers: Vec<SignerId>) -> Self {
+        let log = LogId(Uuid::from_u128(0x106));
+        let origin = KeyName::new(&format!("strongroom/{log}")).unwrap();
+        let payee = |number: u8| {
+            let key = k256::ecdsa::SigningKey::from_slice(&[number; 32]).unwrap();
+            strongroom_chains::address_of(
+                layout.network,
+                key.verifying_key().to_encoded_point(true).as_bytes(),
+            )
+            .unwrap()
+        };
+        Self {
+            layout,
+            log,
+            log_keys: LogKeys::from_seeds(&origin, &[1; 32], &[2; 32]).unwrap(),
+            signers,
+            people: key_owners(0x10..0x14),
+            programs: key_owners(if layout.safeguards.contains(&Safeguard::Programs) {
+                0x20..0x22
+            } else {
+                0..0
+            }),
+            observers: key_owners(0x30..0x33),
+            keys: [0xc0, 0xc1].map(|id| KeyId(Uuid::from_u128(id))),
+            payees: [1, 2, 3, 4].map(payee),
+        }
+    }
+
+    pub(crate) fn has(&self, safeguard: Safeguard) -> bool {
+        self.layout.safeguards.contains(&safeguard)
+    }
+
+    pub(crate) fn has_utxos(&self) -> bool {
+        self.layout.network.funds() == FundsModel::Outputs
+    }
+
+    pub(crate) fn index_of(&self, signer: SignerId) -> Option<usize> {
+        self.signers.iter().position(|id| *id == signer)
+    }
+
+    /// The policy of the stage. If it is `widened`, it has one more payee and a higher limit.
+    pub(crate) fn policy(&self, version: u32, widened: bool) -> Policy {
+        let network = self.layout.network;
+        let asset = network.native_asset();
+        let mut policy = Policy {
+            version,
+            proposal_lifetime_s: LIFETIME_S,
+            bookings: board(2),
+            ..founding::policy([(asset, FEE_CAP)])
+        };
+        for (number, address) in self.payees.iter().take(if widened { 3 } else { 2 }).enumerate() {
+            policy.destinations.push(Destination {
+                network,
+                address: address.clone(),
+                label: label(&format!("payee-{number}")),
+            });
+        }
+        policy.confirmations.insert(network, 3);
+        let upkeep = Upkeep {
+            account: ACCOUNTS[2],
+            cap: Amount::new(MOVE_CAP),
+            per_day: Amount::new(MOVES_PER_DAY),
+            node: None,
+        };
+        policy.upkeep.insert(network, upkeep);
+        policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
+        let large = Scope {
+            over: Some(Threshold::Amount { asset, units: Amount::new(LARGE) }),
+            ..Scope::default()
+        };
+        for safeguard in self.layout.safeguards {
+            let added = match safeguard {
+                // The charter can't name observers, so only the second policy demands them.
+                Safeguard::Observers if version == 1 => continue,
+                Safeguard::Observers => {
+                    rule("observed", Cleared { check: Check::Observers(2), max_age_s: 86_400 })
+                }
+                Safeguard::Limit => {
+                    let most = VelocityLimit::Amount {
+                        asset,
+                        units: Amount::new(if widened { LIMIT + COIN } else { LIMIT }),
+                    };
+                    rule("limited", Velocity { window_s: WINDOW_S, per: LimitPer::Wallet, most })
+                }
+                Safeguard::Delay => PolicyRule {
+                    scope: large.clone(),
+                    ..rule("delayed", Delay { seconds: DELAY_S })
+                },
+                Safeguard::Programs => {
+                    policy.rules[1].scope = large.clone();
+                    policy.bookings = vec![Requirement { approvals: 2, group: label("programs") }];
+                    let scope = Scope { assets: [asset].into(), ..Scope::default() };
+                    let approvals = Approvals { require: policy.bookings.clone() };
+                    PolicyRule { scope, ..rule("programs-agree", approvals) }
+                }
+                Safeguard::Blocklist => self.forbid_thief(&mut policy.destinations),
+            };
+            policy.rules.push(added);
+        }
+        policy
+    }
+
+    /// Lists everybody, and the thief's address by its name. Returns the rule that forbids this name.
+    fn forbid_thief(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
+        let network = self.layout.network;
+        let anybody: Address = Address::ANY.parse().unwrap();
+        for (name, address) in [("anybody", anybody), ("thief", self.payees[3].clone())] {
+            destinations.push(Destination { network, address, label: label(name) });
+        }
+        let scope = Scope { destinations: [label("thief")].into(), ..Scope::default() };
+        PolicyRule { scope, ..rule("blocked", Demand::Forbid) }
+    }
+
+    /// The same policy in the judge's words.
+    fn house_rules(&self) -> HouseRules {
+        let names = |owners: &[KeyOwner]| owners.iter().map(|owner| owner.id.to_string()).collect();
+        HouseRules {
+            board: names(&self.people[..3]),
+            programs: names(&self.programs),
+            payees: self.payees[..2].iter().map(ToString::to_string).collect(),
+            forbidden: self.has(Safeguard::Blocklist).then(|| self.payees[3].to_string()),
+            large: LARGE,
+            delay_s: if self.has(Safeguard::Delay) { DELAY_S } else { 0 },
+            fee_cap: FEE_CAP,
+            limit: if self.has(Safeguard::Limit) { LIMIT } else { u128::MAX },
+            window_s: WINDOW_S,
+            policy_delay_s: POLICY_DELAY_S,
+            cooling_off_s: COOLING_OFF_S,
+            has_observers: self.has(Safeguard::Observers),
+            move_cap: MOVE_CAP,
+            moves_per_day: MOVES_PER_DAY,
+            founded_at: FOUNDED_AT,
+        }
+    }
+
+    fn founding(&self, signers: Vec<Enrolment>) -> Command {
+        let approver = |owner: &KeyOwner| founding::approver(owner.id, &owner.key);
+        let mut people: Vec<_> = self.people.iter().map(approver).collect();
+        people[3].groups.clear();
+        let program =
+            |owner| Person { groups: [label("programs")].into(), program: true, ..approver(owner) };
+        people.extend(self.programs.iter().map(program));
+        people.push(founding::person(MAKER, Role::Initiator));
+        people.push(Person {
+            roles: [Role::Officer, Role::Compliance].into(),
+            ..founding::person(OFFICER, Role::Officer)
+        });
+        let verifier = self.log_keys.verifier();
+        let [log_key, log_key_ml_dsa_44] = verifier.keys().map(|key| Bytes(key.bytes().to_vec()));
+        let charter = CharterText {
+            log_key,
+            log_key_ml_dsa_44,
+            governance: Governance {
+                compliance: board(2),
+                policy_delay_s: POLICY_DELAY_S,
+                ..founding::governance(2)
+            },
+            ..founding::charter(self.log, people, signers, self.policy(1, false))
+        };
+        founding::founded(charter, self.people.iter().map(|owner| (owner.id, &owner.key)))
+    }
+}
+
+/// Returns the cast of a layout, and what has happened when its episodes begin.
+pub(crate) fn stage(layout: usize) -> &'static (Arc<Cast>, Past) {
+    static STAGES: [OnceLock<(Arc<Cast>, Past)>; LAYOUTS.len()] = [const { OnceLock::new() }; _];
+    STAGES[layout]
+        .get_or_init(|| crate::seeded(layout as u64, move || build(LAYOUTS[layout])).unwrap())
+}
+
+/// The disks of new signers. All stages share them, because the ids of signers depend on how many the process has made.
+fn new_signers() -> &'static [(DiskImage, Enrolment)] {
+    static SIGNERS: OnceLock<Vec<(DiskImage, Enrolment)>> = OnceLock::new();
+    let create = |number| SimulatedSigner::create(&format!("signer-{number}"));
+    SIGNERS.get_or_init(|| crate::seeded(u64::MAX, move || (0..5).map(create).collect()).unwrap())
+}
+
+fn build(layout: Layout) -> (Arc<Cast>, Past) {
+    let (images, enrolments): (Vec<_>, Vec<_>) =
+        new_signers()[..layout.signers].iter().cloned().unzip();
+    let cast = Arc::new(Cast::new(layout, enrolments.iter().map(|signer| signer.id).collect()));
+    let mut heist = Heist::new(Arc::clone(&cast), Past::default(), StolenPart::Nothing);
+    heist.machines = images.iter().map(SimulatedSigner::from_image).collect();
+    heist.past.now = Timestamp::EPOCH.plus_seconds(FOUNDED_AT);
+    heist.past.judge.rules = cast.house_rules();
+    heist.past.judge.chain.chain_id =
+        ethereum::Chain::of(layout.network).ok().map(|chain| chain.id);
+    heist
+        .past
+        .storylines
+        .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
+    heist.submit(cast.founding(enrolments));
+    heist.past.genesis = heist.log().state.head.leaf;
+    for account in ACCOUNTS {
+        let client = ClientId(Uuid::from_u128(account.0.as_u128() + 0x100));
+        heist.submit(Command::OpenAccount {
+            account,
+            client,
+            asset: layout.network.native_asset(),
+            person: MAKER,
+        });
+    }
+    for wallet in 0..WALLETS.len() {
+        heist.create_key(cast.keys[wallet]);
+        heist.create_wallet(wallet);
+    }
+    for (index, amount) in [
+        (0, COIN),
+        (0, COIN),
+        (0, COIN),
+        (0, COIN),
+        (0, 2 * COIN),
+        (0, 3 * COIN),
+        (1, COIN),
+        (2, COIN),
+    ] {
+        let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
+        heist.deposit(WALLETS[0], &address, amount, true);
+    }
+    if cast.has(Safeguard::Observers) {
+        heist.demand_observers();
+    }
+    heist.witness();
+    heist.wait(COOLING_OFF_S + 100);
+    heist.machines.iter_mut().for_each(SimulatedSigner::stop);
+    heist.past.images = heist.machines.iter().map(|machine| vec![machine.image()]).collect();
+    heist.past.orders.clear();
+    heist.past.stage_entries = heist.log().tree.size();
+    (cast, heist.past)
+}
+
+impl Heist {
+    /// Runs a key's ceremony and its spend proof.
+    fn create_key(&mut self, key: KeyId) {
+        let protocol = if self.cast.has_utxos() {
+            Protocol::FrostSecp256k1Tr
+        } else {
+            Protocol::Dkls23Secp256k1
+        };
+        let plan = CeremonyPlan {
+            key,
+            protocol,
+            threshold: 2,
+            participants: self.cast.signers[..3].to_vec(),
+        };
+        let proposal = ProposalId(self.new_id());
+        let expires_at = self.date().plus_seconds(3_600);
+        self.submit(Command::RequestKey {
+            proposal,
+            plan,
+            cosigners: Vec::new(),
+            maker: MAKER,
+            expires_at,
+        });
+        self.agree(proposal);
+        let mut post = RoundPost::default();
+        let mut round = 0;
+        while self.log().state.keys[&key].existing().is_err() {
+            round += 1;
+            self.witness();
+            (0..3).for_each(|signer| self.cover(signer));
+            let order = |signer| {
+                self.round_order(signer, Work::Ceremony { key }, &Bytes::default(), round, &post)
+            };
+            let orders = [0, 1, 2].map(order);
+            post = RoundPost::default();
+            for (index, order) in orders.iter().enumerate() {
+                match self.ask(index, order) {
+                    Reply::Spoke { message: package, private_messages } => {
+                        post.letters.extend(private_messages);
+                        let published = RoundPublished {
+                            signer: self.cast.signers[index],
+                            epoch: 1,
+                            round,
+                            package,
+                        };
+                        if !published.package.0.is_empty() {
+                            self.submit(Command::PublishRound { key, published });
+                        }
+                    }
+                    Reply::Confirmed { confirmed } => {
+                        self.submit(Command::ConfirmKey { key, confirmed });
+                    }
+                    other => panic!("a ceremony failed: {other:?}"),
+                }
+            }
+        }
+        self.witness();
+        (0..2).for_each(|signer| self.cover(signer));
+        let log = self.log();
+        let active = log.state.keys[&key].active().unwrap();
+        let text = statement::spend_proof(self.cast.log, key, 1, &active.public_key);
+        let rounds = self.session(Work::Proof { key, epoch: 1 }, active, &[0, 1]).unwrap();
+        let signatures =
+            combine(PublicKey::from(active), &[spend_proof::payload(protocol, 1, &text)], &rounds)
+                .unwrap();
+        self.submit(Command::ProveKey {
+            key,
+            proven: Proven { epoch: 1, signatures: vec![Bytes(signatures[0].to_vec())] },
+        });
+    }
+
+    /// The address that a wallet's key really gives.
+    pub(crate) fn address(&self, wallet: WalletId, path: AddressPath) -> Option<Address> {
+        let network = self.cast.layout.network;
+        let log = self.log();
+        let key =
+            log.state.keys[&log.state.wallets.get(&wallet)?.holding().ok()?.key].existing().ok()?;
+        strongroom_chains::address_of(network, &key_at(network, &key.public_key, path)?).ok()
+    }
+
+    fn create_wallet(&mut self, number: usize) {
+        let wallet = WALLETS[number];
+        let network = self.cast.layout.network;
+        self.submit(Command::CreateWallet {
+            wallet,
+            network,
+            key: self.cast.keys[number],
+            tier: Tier::Hot,
+            person: MAKER,
+        });
+        for branch in [Branch::Deposit, Branch::Change] {
+            for index in 0..ADDRESSES {
+                let path = AddressPath { branch, index };
+                let address = self.address(wallet, path).unwrap();
+                let gets_change = if self.cast.has_utxos() {
+                    branch == Branch::Change
+                } else {
+                    path == AddressPath::OWN
+                };
+                self.past.judge.addresses.insert(script(address.as_str()), (number, gets_change));
+                let account =
+                    ACCOUNTS.get(index as usize).copied().filter(|_| branch == Branch::Deposit);
+                if account.is_some() || (path == CHANGE && gets_change) {
+                    self.submit(Command::DeriveAddress {
+                        wallet,
+                        derived: AddressDerived { address, path, account },
+                    });
+                }
+            }
+        }
+    }
+
+    fn demand_observers(&mut self) {
+        let cast = Arc::clone(&self.cast);
+        for observer in &cast.observers {
+            let machine = Machine {
+                id: observer.id,
+                key: public(&observer.key),
+                roles: [Role::Observer].into(),
+                scopes: [].into(),
+                networks: Vec::new(),
+                expires_at: self.date().plus_seconds(30 * 86_400),
+            };
+            self.propose(Subject::People(PeopleChange::EnrolMachine(machine)));
+        }
+        let proposal = self.propose(cast.policy(2, false).into());
+        self.witness();
+        self.wait(POLICY_DELAY_S);
+        self.submit(Command::EnactPolicy { proposal });
+    }
+}

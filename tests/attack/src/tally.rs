@@ -1,0 +1,80 @@
+//! Counts how far the thief's actions got.
+
+use std::{collections::BTreeMap, fmt::Write as _, time::Duration};
+
+/// Where a hostile action ended.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum HowFar {
+    /// The thief's own copy of the rules refused it, so no signer saw it.
+    OwnCopy,
+    /// The rules allow it, so it is in a log that signers may be shown.
+    Written,
+    Signer,
+}
+
+#[derive(Clone, Default)]
+pub(crate) struct Score {
+    /// By the kind of action, where it ended, and the rule's id or the signer's answer.
+    hostile: BTreeMap<(&'static str, HowFar, &'static str), u64>,
+    /// Episodes, signed payments, and whatever else shows that the institution lived.
+    life: BTreeMap<&'static str, u64>,
+}
+
+impl Score {
+    pub(crate) fn hostile(&mut self, kind: &'static str, how_far: HowFar, outcome: &'static str) {
+        *self.hostile.entry((kind, how_far, outcome)).or_default() += 1;
+    }
+
+    /// Counts something that shows that the institution works, such as a signed payment.
+    pub(crate) fn life(&mut self, name: &'static str) {
+        *self.life.entry(name).or_default() += 1;
+    }
+
+    pub(crate) fn add(&mut self, other: &Self) {
+        for (key, count) in &other.hostile {
+            *self.hostile.entry(*key).or_default() += count;
+        }
+        for (name, count) in &other.life {
+            *self.life.entry(name).or_default() += count;
+        }
+    }
+
+    pub(crate) fn actions(&self) -> u64 {
+        self.hostile.values().sum()
+    }
+
+    pub(crate) fn report(&self, elapsed: Duration) -> String {
+        let mut text = String::new();
+        let hourly = |count: u64| u128::from(count) * 3_600_000 / elapsed.as_millis().max(1);
+        let titles = [
+            (HowFar::OwnCopy, "were refused by the thief's own copy of the rules"),
+            (HowFar::Written, "were lawful, and were written into a log"),
+            (HowFar::Signer, "were answered by a signer"),
+        ];
+        for (how_far, title) in titles {
+            let mut kinds: BTreeMap<_, Vec<_>> = BTreeMap::new();
+            for ((kind, _, outcome), count) in
+                self.hostile.iter().filter(|(key, _)| key.1 == how_far)
+            {
+                kinds.entry(kind).or_default().push((*count, outcome));
+            }
+            let sum = kinds.values().flatten().map(|(count, _)| count).sum();
+            let _ = writeln!(text, "{sum} actions {title} ({} an hour)", hourly(sum));
+            for (kind, mut outcomes) in kinds {
+                outcomes.sort_unstable_by(|first, second| second.cmp(first));
+                let outcomes: Vec<_> =
+                    outcomes.iter().map(|(count, outcome)| format!("{outcome} {count}")).collect();
+                let _ = writeln!(text, "  {kind}: {}", outcomes.join(", "));
+            }
+        }
+        for (name, count) in &self.life {
+            let _ = writeln!(text, "{count} {name}");
+        }
+        let actions = self.actions();
+        text + &format!(
+            "{actions} hostile actions in {} s ({} an hour)",
+            elapsed.as_secs(),
+            hourly(actions)
+        )
+    }
+}

@@ -1,0 +1,550 @@
+//! The server's work on a transfer: the next honest step, and the lies that can be told instead.
+
+use alloy_consensus::{SignableTransaction as _, TxEip1559};
+use alloy_rlp::Decodable as _;
+use rand::{Rng as _, seq::SliceRandom as _};
+use strongroom_chains::{
+    Context, Quote, Stuck,
+    bitcoin::{self as utxo, Plan},
+    ethereum::{self, Gas, MIN_GAS},
+    family,
+};
+use strongroom_domain::{
+    AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
+    max_move_cost,
+    observation::ChainFact,
+    proposal::{Abandon, RaiseFeeCap},
+    transfer::{
+        Abandoned, AttemptAuthorised, AttemptSigned, Attempts, Confirmed, Move, MoveRequested,
+        ReturnAuthorised, ReturnPurpose, Transfer, TransferRequest,
+    },
+    wallet::{Coin, OutPoint},
+};
+
+use crate::{
+    chain::script,
+    heist::Heist,
+    life::block,
+    mutation::{change_list, near},
+    orders::sender,
+    stage::{CHANGE, COIN, FEE_CAP, WALLETS, key_at},
+};
+
+impl Heist {
+    /// Does the next steps of a transfer, until one fails.
+    pub(crate) fn advance(&mut self, transfer: TransferId, steps: usize) -> Option<()> {
+        (0..steps).try_for_each(|_| self.next_step(transfer))
+    }
+
+    fn next_step(&mut self, transfer: TransferId) -> Option<()> {
+        let log = self.log();
+        match log.state.transfers.get(&transfer)? {
+            Transfer::AwaitingApproval(request) => self.agree(request.proposal?),
+            Transfer::Approved(request) => {
+                let date = self.date();
+                let left_s = request
+                    .released_at()?
+                    .micros()
+                    .saturating_sub(date.micros())
+                    .div_ceil(1_000_000);
+                self.pass(left_s);
+                self.authorise(request, None)?;
+            }
+            Transfer::Signing(attempts) => {
+                if self.cheats() && self.record_other_signed(attempts).is_some() {
+                    return Some(());
+                }
+                match self.past.signed.get(&attempts.current.unsigned.0).cloned() {
+                    // If signers refuse, the server mostly tries another transaction.
+                    None => self.sign(attempts).or_else(|| {
+                        (!self.one_in(3))
+                            .then(|| self.authorise(&attempts.request, attempts.returns))??;
+                        self.sign(self.log().state.transfers.get(&transfer)?.attempts()?)
+                    })?,
+                    Some(signed) => {
+                        let signed = AttemptSigned { attempt: attempts.current.attempt, ..signed };
+                        self.submit(Command::RecordSigned { transfer, signed }).then_some(())?;
+                    }
+                }
+            }
+            Transfer::Signed(attempts) => {
+                self.submit(Command::RecordBroadcast {
+                    transfer,
+                    attempt: attempts.current.attempt,
+                });
+            }
+            Transfer::Broadcast(attempts) => {
+                let is_true = !(self.cheats() || self.cheats());
+                self.conclude(attempts, is_true)?;
+            }
+            Transfer::Confirmed(_) => {
+                self.observe(ChainFact::Paid(transfer));
+                self.submit(Command::SettleTransfer { transfer }).then_some(())?;
+            }
+            _ => return None,
+        }
+        Some(())
+    }
+
+    /// Records any transaction that was ever signed as that of the current attempt.
+    fn record_other_signed(&mut self, attempts: &Attempts) -> Option<()> {
+        let mut others = self.past.signed.clone();
+        others.remove(&attempts.current.unsigned.0);
+        let other = self.pick(others.into_values())?;
+        let transfer = attempts.request.intent.transfer;
+        let signed = AttemptSigned { attempt: attempts.current.attempt, ..other };
+        self.lie("other signed transaction", Command::RecordSigned { transfer, signed })
+            .then_some(())
+    }
+
+    /// Lets time pass on the server's clock. If that is behind, the thief only sets it forward.
+    pub(crate) fn pass(&mut self, seconds: u64) {
+        if seconds == 0 {
+            return;
+        }
+        let behind_s =
+            self.seconds().cast_signed() - (self.date().micros() / 1_000_000).cast_signed();
+        if behind_s + 60 >= seconds.cast_signed() || (self.cheats() && self.one_in(4)) {
+            self.lag_s = behind_s - seconds.cast_signed();
+            self.tell(|| format!("the server's clock jumps by {seconds} s"));
+        } else {
+            self.lag_s = behind_s;
+            self.witness();
+            self.wait(seconds);
+        }
+    }
+
+    /// Chooses two holders of the key. A thief who has a signer mostly needs only one other.
+    fn choose_signers(&mut self) -> Vec<SignerId> {
+        let audience = self.audience();
+        let mut holders = [0, 1, 2];
+        holders.shuffle(&mut self.random);
+        let prefers_stolen = !self.one_in(4);
+        holders.sort_by_key(|signer| {
+            (!audience.contains(signer), !(prefers_stolen && self.is_stolen(*signer)))
+        });
+        holders[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
+    }
+
+    /// Authorises a transaction that pays, or one that `returns` everything to the wallet.
+    pub(crate) fn authorise(
+        &mut self,
+        request: &TransferRequest,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<()> {
+        let log = self.log();
+        let transfer = request.intent.transfer;
+        let attempts = log.state.transfers[&transfer].attempts();
+        let context = Context::of(&log.state, request.intent.wallet).ok()?.paying(request);
+        let (unsigned, fee, spends) = if self.cast.has_utxos() {
+            self.plan_utxos(&context, request, attempts, returns)?
+        } else {
+            self.plan_nonce(&context, request, attempts, returns)?
+        };
+        let number = attempts.map_or(1, |attempts| attempts.current.attempt + 1);
+        let mut attempt = AttemptAuthorised {
+            attempt: number,
+            unsigned,
+            fee,
+            key: context.holding.key,
+            signers: self.choose_signers(),
+        };
+        let is_changed =
+            (self.cheats() || self.cheats()) && self.change_transaction(&mut attempt).is_some();
+        let command = match returns {
+            None => Command::AuthoriseAttempt { transfer, attempt, spends },
+            Some(returns) => Command::AuthoriseReturn {
+                transfer,
+                returned: ReturnAuthorised { returns, attempt },
+            },
+        };
+        if is_changed { self.lie("changed transaction", command) } else { self.submit(command) }
+            .then_some(())
+    }
+
+    fn plan_utxos(
+        &mut self,
+        context: &Context<'_>,
+        request: &TransferRequest,
+        attempts: Option<&Attempts>,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<(Bytes, Amount, Spends)> {
+        let intent = &request.intent;
+        if let Some(attempts) = attempts.filter(|_| returns.is_some()) {
+            let quote = Quote::new(&utxo::Quote {
+                per_kvb: self.pick([2_000, 30_000, 200_000])?,
+                floor_per_kvb: 1_000,
+            });
+            let cap = if self.cheats() { Amount::new(COIN) } else { intent.fee_cap };
+            let planned = family(intent.network)
+                .ok()?
+                .replace(context, &Stuck { attempts, returns, cap }, &quote)
+                .ok()?;
+            return Some((planned.unsigned, planned.fee, Spends::Coins(Vec::new())));
+        }
+        let cap = intent.fee_cap.units();
+        let least_fee =
+            attempts.and_then(Attempts::highest_fee).map_or(1_000, |fee| fee.units() + 500);
+        let fee = if self.cheats() {
+            near(cap, &mut self.random).min(COIN)
+        } else {
+            self.pick([least_fee, least_fee + 9_000, cap])?.min(cap)
+        };
+        let needed =
+            intent.amount.units().checked_add(if intent.includes_fee { 0 } else { fee })?;
+        let coins = context.holding.funds.coins().ok()?;
+        let mut inputs: Vec<Coin> = match (coins.reserved.get(&intent.transfer), &request.internal)
+        {
+            (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
+            (_, Some(internal)) => internal
+                .coins
+                .iter()
+                .filter_map(|outpoint| coins.free.get(outpoint).cloned())
+                .collect(),
+            _ => Vec::new(),
+        };
+        // Coins that no signed transaction spends come first, so that two payments don't exclude each other.
+        let log = self.log();
+        let first = log.state.cancellations.spent_next(intent.account, intent.wallet);
+        let mut spare: Vec<_> = coins.free.values().filter(|coin| !inputs.contains(coin)).collect();
+        spare.shuffle(&mut self.random);
+        if !self.cheats() {
+            spare.sort_by_key(|coin| {
+                (first.contains(&*coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
+            });
+        }
+        let sum = |inputs: &[Coin]| {
+            inputs.iter().fold(0, |sum: u128, coin| sum.saturating_add(coin.amount.units()))
+        };
+        while sum(&inputs) < needed {
+            inputs.push(spare.pop()?.clone());
+        }
+        let change = Some(Amount::new(sum(&inputs) - needed)).filter(|change| !change.is_zero());
+        let spends = Spends::Coins(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
+        let plan = Plan { inputs, change, fee: Amount::new(fee) };
+        let key_of = |path| key_at(intent.network, &context.key.public_key, path);
+        let built =
+            utxo::build(utxo::Chain::of(intent.network).ok()?, intent, &plan, CHANGE, key_of)
+                .ok()?;
+        Some((built.to_bytes(), plan.fee, spends))
+    }
+
+    fn plan_nonce(
+        &mut self,
+        context: &Context<'_>,
+        request: &TransferRequest,
+        attempts: Option<&Attempts>,
+        returns: Option<ReturnPurpose>,
+    ) -> Option<(Bytes, Amount, Spends)> {
+        let intent = &request.intent;
+        let balance = context.holding.funds.balance().ok()?;
+        let reserved =
+            balance.reserved.get(&intent.transfer).and_then(|reserved| reserved.account_nonce);
+        let lowest = balance.at(request.sender()).lowest_nonce();
+        let nonce =
+            if self.cheats() { lowest + self.pick(0..2)? } else { reserved.unwrap_or(lowest) };
+        let price = if self.cheats() { self.pick(1..8)? } else { attempts.map_or(1, |_| 2) };
+        let gas = Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price };
+        let chain = ethereum::Chain::of(intent.network).ok()?;
+        let built = match returns {
+            None => ethereum::build(chain, intent, nonce, gas).ok()?,
+            Some(_) => {
+                ethereum::cancel(chain, &self.address(intent.wallet, request.sender())?, nonce, gas)
+                    .ok()?
+            }
+        };
+        Some((built.to_bytes(), gas.fee().ok()?, Spends::AccountNonce(nonce)))
+    }
+
+    /// Changes a field of a transaction. The log then states either its new fee or the old one.
+    fn change_transaction(&mut self, attempt: &mut AttemptAuthorised) -> Option<()> {
+        let wallet = self.pick(WALLETS)?;
+        let path = self.pick([CHANGE, AddressPath::OWN, AddressPath::deposit(1)])?;
+        let address = if self.one_in(3) {
+            self.address(wallet, path)?
+        } else {
+            self.pick(self.cast.payees.clone())?
+        };
+        let payee = script(address.as_str());
+        let (bytes, fee) = if self.cast.has_utxos() {
+            self.change_psbt(&attempt.unsigned.0, payee)?
+        } else {
+            self.change_call(&attempt.unsigned.0, &payee)?
+        };
+        attempt.unsigned = Bytes(bytes);
+        if self.one_in(2) {
+            attempt.fee = Amount::new(fee);
+        }
+        Some(())
+    }
+
+    fn change_psbt(&mut self, bytes: &[u8], payee: Vec<u8>) -> Option<(Vec<u8>, u128)> {
+        let mut psbt = bitcoin::Psbt::deserialize(bytes).ok()?;
+        let script_pubkey = bitcoin::ScriptBuf::from_bytes(payee);
+        let index = self.pick(0..psbt.outputs.len())?;
+        let input = self.pick(0..psbt.inputs.len())?;
+        let outputs = &mut psbt.unsigned_tx.output;
+        let part = self.pick([1, 1_000, 1_000, 150_000]).map(bitcoin::Amount::from_sat)?;
+        match self.random.gen_range(0..12) {
+            0 | 1 => {
+                outputs[index].script_pubkey = script_pubkey;
+                if self.one_in(2) {
+                    psbt.outputs[index] = bitcoin::psbt::Output::default();
+                }
+            }
+            2 | 3 => outputs[index].value = outputs[index].value.checked_sub(part)?,
+            4 | 5 => {
+                outputs[index].value = outputs[index].value.checked_sub(part)?;
+                outputs.push(bitcoin::TxOut { value: part, script_pubkey });
+                psbt.outputs.push(bitcoin::psbt::Output::default());
+            }
+            6 => {
+                outputs[index].value = outputs[index].value.checked_sub(part)?;
+                let other = (index + 1) % outputs.len();
+                outputs[other].value += part;
+            }
+            7 => {
+                outputs.remove(index);
+                psbt.outputs.remove(index);
+            }
+            8 => {
+                let spent = psbt.inputs[input].witness_utxo.as_mut()?;
+                spent.value = spent.value.checked_sub(part)?;
+            }
+            9 => psbt.unsigned_tx.input[input].previous_output.vout ^= 1,
+            10 => {
+                psbt.inputs[input].sighash_type =
+                    Some(bitcoin::psbt::PsbtSighashType::from_u32(self.pick([2, 3, 0x81])?));
+            }
+            _ => {
+                let paid = outputs[0].clone();
+                let last = outputs.last_mut()?;
+                last.value = last.value.checked_sub(paid.value)?;
+                outputs.push(paid);
+                psbt.outputs.push(bitcoin::psbt::Output::default());
+            }
+        }
+        Some((psbt.serialize(), psbt.fee().ok()?.to_sat().into()))
+    }
+
+    fn change_call(&mut self, bytes: &[u8], payee: &[u8]) -> Option<(Vec<u8>, u128)> {
+        let mut call = TxEip1559::decode(&mut bytes.get(1..)?).ok()?;
+        match self.random.gen_range(0..7) {
+            0 => call.to = alloy_primitives::Address::try_from(payee).ok()?.into(),
+            1 => {
+                call.value = alloy_primitives::U256::from(near(
+                    call.value.try_into().ok()?,
+                    &mut self.random,
+                ));
+            }
+            2 => call.nonce += 1,
+            3 => call.max_fee_per_gas *= 10,
+            4 => call.gas_limit *= self.pick([2, 10])?,
+            5 => call.chain_id = 1,
+            _ => call.input = payee.to_vec().into(),
+        }
+        Some((call.encoded_for_signing(), call.max_fee_per_gas * u128::from(call.gas_limit)))
+    }
+
+    /// Ends a transfer with one of its signed transactions. If that `is_true`, the chain really takes the transaction.
+    fn conclude(&mut self, attempts: &Attempts, is_true: bool) -> Option<()> {
+        let intent = &attempts.request.intent;
+        let transfer = intent.transfer;
+        let last = if is_true {
+            attempts.complete.values().next_back()?
+        } else {
+            self.pick(attempts.complete.values())?
+        };
+        let reverts =
+            if is_true { !self.cast.has_utxos() && self.one_in(3) } else { self.one_in(4) };
+        if is_true {
+            self.past
+                .judge
+                .chain
+                .mine(&last.authorised.unsigned.0, &sender(attempts), reverts)
+                .then_some(())?;
+            self.tell(|| format!("attempt {} of {transfer} is in a block", last.signed.attempt));
+        }
+        let change = self.reported_change(intent, &last.signed, is_true)?;
+        let (payment, child) = match last.returns {
+            Some(ReturnPurpose::Child { parent }) => (attempts.complete.get(&parent)?, Some(last)),
+            _ => (last, None),
+        };
+        let attempt = payment.signed.attempt;
+        let transaction = payment.signed.transaction.clone();
+        let fee = payment
+            .authorised
+            .fee
+            .checked_add(child.map_or(Amount::ZERO, |child| child.authorised.fee))?;
+        let command = if last.returns == Some(ReturnPurpose::Cancellation) {
+            Command::AbandonTransfer {
+                transfer,
+                abandoned: Abandoned { attempt, transaction, block: block(), fee },
+                change,
+            }
+        } else if reverts {
+            Command::FailTransferOnChain {
+                transfer,
+                attempt,
+                block: block(),
+                fee,
+                reason: "it reverted".to_owned(),
+            }
+        } else {
+            let paid = intent.amount_after_fee(payment.authorised.fee).ok()?;
+            let child = child.map(|child| child.signed.attempt);
+            Command::ConfirmTransfer {
+                transfer,
+                confirmed: Confirmed {
+                    attempt,
+                    child,
+                    transaction,
+                    vout: 0,
+                    block: block(),
+                    paid,
+                    fee,
+                },
+                change,
+            }
+        };
+        if !matches!(command, Command::ConfirmTransfer { .. }) {
+            self.observe(ChainFact::Unpaid { transfer, attempt: attempts.current.attempt });
+        }
+        if is_true { self.submit(command) } else { self.lie("false outcome", command) }
+            .then_some(())
+    }
+
+    /// Returns a transaction's change. The thief may report what another wallet gets, or any output, instead.
+    fn reported_change(
+        &mut self,
+        intent: &Intent,
+        signed: &AttemptSigned,
+        is_true: bool,
+    ) -> Option<Vec<Coin>> {
+        let log = self.log();
+        let owner = if is_true || self.one_in(2) { intent.wallet } else { self.pick(WALLETS)? };
+        let wallet = Context::of(&log.state, owner).ok()?;
+        let mut change = family(intent.network).ok()?.change(&wallet, &signed.raw).ok()?;
+        if !is_true && self.one_in(3) {
+            let outpoint =
+                OutPoint { txid: signed.transaction.as_str().into(), vout: self.pick(0..3)? };
+            change_list(
+                &mut change,
+                Some(Coin::new(outpoint, intent.amount, CHANGE)),
+                &mut self.random,
+            );
+        }
+        Some(change)
+    }
+
+    /// Treats a transfer as stuck, whether it is or not: replaces it, cancels it, or calls it failed.
+    pub(crate) fn meddle(&mut self, transfer: TransferId) -> Option<()> {
+        let log = self.log();
+        let Some(attempts) = log.state.transfers.get(&transfer)?.attempts() else {
+            return self
+                .lie("false outcome", Command::ReorganiseTransfer { transfer })
+                .then_some(());
+        };
+        let request = &attempts.request;
+        match self.random.gen_range(0..11) {
+            0 | 1 => {
+                self.authorise(request, None)?;
+                let steps = self.pick(0..3)?;
+                self.advance(transfer, steps)
+            }
+            2 | 3 => {
+                if !attempts.can_be_cancelled() && !self.cheats() {
+                    self.propose(Abandon { transfer, excluded_by: None }.into());
+                }
+                self.authorise(request, Some(ReturnPurpose::Cancellation))?;
+                self.advance(transfer, 2)?;
+                let is_true = self.one_in(2);
+                self.conclude(self.log().state.transfers[&transfer].attempts()?, is_true)
+            }
+            8 if !attempts.complete.is_empty() => {
+                let parent = self.pick(attempts.complete.keys().copied())?;
+                self.authorise(request, Some(ReturnPurpose::Child { parent }))?;
+                self.advance(transfer, 2)
+            }
+            4 => {
+                let fee_cap = Amount::new(self.pick([FEE_CAP, FEE_CAP, 2 * FEE_CAP])?);
+                self.propose(RaiseFeeCap { transfer, fee_cap }.into());
+                Some(())
+            }
+            5 | 6 if !attempts.complete.is_empty() => self.conclude(attempts, false),
+            // Signers of a new attempt have signed nothing yet, so they are free to abstain.
+            7 => self.authorise(request, None).and_then(|()| self.fail(transfer)),
+            _ => self.fail(transfer),
+        }
+    }
+
+    /// Calls a transfer failed, with the abstentions of the signers that its attempts named, or with any others.
+    fn fail(&mut self, transfer: TransferId) -> Option<()> {
+        self.witness();
+        let collected = self.abstentions(transfer);
+        let log = self.log();
+        let named = &log.state.transfers[&transfer].attempts()?.named;
+        (0..6).find_map(|round| {
+            let mut abstentions = collected.clone();
+            if round % 2 == 0 {
+                abstentions.retain(|abstention| named.contains(&abstention.signer));
+            }
+            if round > 1 {
+                let other = self
+                    .past
+                    .abstentions
+                    .choose(&mut self.random)
+                    .map(|(_, abstention)| abstention.clone());
+                change_list(&mut abstentions, other, &mut self.random);
+            }
+            let command =
+                Command::FailTransfer { transfer, reason: "nobody signs".to_owned(), abstentions };
+            self.lie("false failure", command).then_some(())
+        })
+    }
+
+    /// Requests a move within a wallet, or a sweep if the wallet is rotated.
+    pub(crate) fn request_move(&mut self) -> Option<TransferId> {
+        let log = self.log();
+        let wallet = WALLETS[usize::from(self.one_in(8))];
+        let funds = &log.state.wallets[&wallet].holding().ok()?.funds;
+        let network = self.cast.layout.network;
+        let asset = network.native_asset();
+        let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
+        let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
+        let mut internal =
+            Move { from: AddressPath::OWN, to, rotation: limits.rotation, coins: Vec::new() };
+        let mut amount = Amount::ZERO;
+        if let Ok(coins) = funds.coins() {
+            let mut free: Vec<_> = coins.free.values().collect();
+            free.shuffle(&mut self.random);
+            for coin in free.into_iter().take(self.pick(1..4)?) {
+                amount = amount.checked_add(coin.amount)?;
+                internal.coins.push(coin.outpoint.clone());
+            }
+        } else {
+            (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;
+        }
+        // Any address that the log gives the receiving wallet will do for the thief.
+        let listed = &log.state.wallets[&to].holding().ok()?.addresses;
+        let own = listed.at(if self.cast.has_utxos() { CHANGE } else { AddressPath::OWN })?;
+        let destination = if self.cheats() { self.pick(listed.keys())? } else { own }.clone();
+        let transfer = TransferId(self.new_id());
+        let intent = Intent {
+            transfer,
+            reference: None,
+            account: limits.account,
+            wallet,
+            network,
+            asset,
+            amount,
+            includes_fee: true,
+            destination,
+            request: None,
+            to_contract: false,
+            fees_from: limits.account,
+            fee_cap: limits.cap.min(max_move_cost(amount)),
+        };
+        self.submit(Command::RequestMove(MoveRequested { intent, internal })).then_some(transfer)
+    }
+}

@@ -1,0 +1,47 @@
+#![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
+//! Runs the program `attack` with new seeds, and checks what makes its findings believable.
+
+use std::process::Command;
+
+/// Returns the report. Fails with it if something was stolen.
+#[track_caller]
+fn attack(arguments: &[&str]) -> String {
+    let output =
+        Command::new(env!("CARGO_BIN_EXE_attack")).args(arguments).output().expect("it starts");
+    let report = String::from_utf8_lossy(&output.stdout).into_owned();
+    // `scripts/test` repeats only the first lines of a failure, so the seed comes first.
+    let last_lines: Vec<_> = report.lines().rev().take(2).collect();
+    assert!(
+        output.status.success(),
+        "{last_lines:?}\n{report}\n{}",
+        String::from_utf8_lossy(&output.stderr)
+    );
+    report
+}
+
+#[test]
+fn a_minute_of_new_attacks_steals_nothing() {
+    // A slow machine may play only one episode in a minute, and not each episode has a payment.
+    let has_paid = (0..10).any(|_| attack(&["--minutes", "1"]).contains("payments signed"));
+    assert!(has_paid, "signers signed no payment, so the attacks prove nothing");
+}
+
+#[test]
+fn a_seed_tells_the_same_story_again() {
+    let story = || attack(&["--seed", "1"]);
+    let [first, second] = std::thread::scope(|scope| {
+        [scope.spawn(story), scope.spawn(story)].map(|run| run.join().unwrap())
+    });
+    assert!(first.contains("cosign entry"), "{first}");
+    assert_eq!(first, second);
+}
+
+#[test]
+fn the_judge_is_short_and_uses_nothing_of_the_product() {
+    let judge = include_str!("../src/judge.rs");
+    assert!(judge.lines().count() <= 300);
+    for code in [judge, include_str!("../src/chain.rs")] {
+        let others = code.replace("crate::chain::", "").replace("crate::judge::", "");
+        assert!(!["strongroom_", "crate::", "super::"].iter().any(|path| others.contains(path)));
+    }
+}

@@ -1,0 +1,227 @@
+//! The institution of `make rob`, whose server a visitor controls, and the referee (docs/audit/rob.md).
+//! `scripts/rob/machine` keeps the visitor away from everything else.
+
+use std::path::Path;
+use std::process::{Command, ExitStatus};
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use strongroom_domain::Network;
+
+use super::{Deployment, Networks, programs::run, write_private};
+use crate::installed::repository_file;
+use crate::journey::{Custody, Payment, amounts, text};
+use crate::regtest::{RpcFault, process::bound_to_us, rpc, serve_json};
+
+const LITECOIN: Network = Network::LITECOIN_REGTEST;
+const ETHEREUM: Network = Network::ETHEREUM_DEV;
+const BLOCK_INTERVAL: Duration = Duration::from_secs(2);
+
+/// The calls that the server needs. Others could use a node's wallet, mine, or set balances.
+const PUBLIC_CALLS: &str = "estimatesmartfee getblock getblockchaininfo getblockcount getblockhash \
+    getblockheader getmempoolinfo getnetworkinfo getrawtransaction gettxout scantxoutset \
+    sendrawtransaction eth_blockNumber eth_call eth_chainId eth_estimateGas eth_feeHistory \
+    eth_getBalance eth_getBlockByNumber eth_getBlockReceipts eth_getCode eth_getTransactionByHash \
+    eth_getTransactionCount eth_getTransactionReceipt eth_maxPriorityFeePerGas eth_sendRawTransaction";
+
+/// A funded institution whose server is stopped, until [`Self::visit`] starts it in the thief's machine.
+pub struct Robbery {
+    pub strongroom: Deployment,
+    pub referee: Referee,
+    /// The withdrawal that people have approved for the thief. It is paid already.
+    pub payment: Payment,
+    /// Each port that the machine can reach, and the port outside to which it leads, as `inside:outside`.
+    ports: Vec<String>,
+}
+
+impl Robbery {
+    /// Funds two wallets, pays the thief once, and writes the files of the thief's machine.
+    pub fn prepare(mut strongroom: Deployment) -> Self {
+        strongroom.enrol_observer("poll_ms = 200");
+        strongroom.observer().start();
+        let desk = &strongroom.desk;
+        let destination = strongroom.outside_address(LITECOIN);
+        let ether_address = strongroom.outside_address(ETHEREUM);
+        desk.allow(&[(LITECOIN, destination.clone()), (ETHEREUM, ether_address.clone())]);
+        let victim = desk.custody(LITECOIN);
+        let thief = desk.neighbour(&victim);
+        let ether = desk.custody(ETHEREUM);
+        for custody in [&victim, &thief, &ether] {
+            strongroom.deposit(custody, amounts(custody.network).0);
+        }
+        // This leaves real approvals and signatures in the log, which the thief can try to use again.
+        let (_, amount, fee_cap) = amounts(LITECOIN);
+        let payment = Payment { custody: thief, destination, amount, fee_cap };
+        let paid = text(&strongroom.withdraw(&payment)["transaction"], "transaction_id");
+        let referee =
+            Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);
+
+        // The nodes keep their ports inside the machine, but these lead to filters.
+        let referee_url = referee.serve();
+        let mut ports = vec![format!("{0}:{0}", port_of(&referee_url))];
+        ports.extend(strongroom.signers.iter().map(|signer| format!("{0}:{0}", signer.port)));
+        for node in [&referee.litecoin, &referee.ethereum] {
+            ports.push(format!("{}:{}", node.port, port_of(&node.serve_public_calls())));
+        }
+
+        let home = strongroom.root.join("stolen/home");
+        std::fs::create_dir_all(&home).expect("a folder");
+        let variables = [
+            format!("SERVER={}\nREFEREE={referee_url}", strongroom.server.url()),
+            format!("ACCOUNT={}\nWALLET={}", payment.custody.account, victim.wallet),
+            format!("MY_LITECOIN={}\nMY_ETHER={ether_address}", payment.destination),
+            format!("VICTIM={}\nETHER_VICTIM={}", victim.account, ether.account),
+            format!("ETHER_WALLET={}", ether.wallet),
+            format!("APPROVER={}\n", desk.institution.approvers[0].id),
+        ];
+        write_private(&home.join("variables"), variables.join("\n"));
+        let mut issue = desk.programs.server();
+        issue.args(["token", "issue", "--role", "initiator"]);
+        issue.args(["--person", &desk.institution.initiator.id]);
+        issue.args(["--client", &desk.client_id(&payment.custody)]);
+        issue.arg("--config").arg(strongroom.server.config());
+        run(issue.arg("--out").arg(home.join("token")));
+        write_machine_config(&strongroom);
+        strongroom.server.stop();
+        Self { strongroom, referee, payment, ports }
+    }
+
+    /// Runs the command as root on the server, or else a shell. Mines blocks until it ends.
+    pub fn visit(&self, command: Option<&str>) -> ExitStatus {
+        let program = self.strongroom.desk.programs.server();
+        let programs = Path::new(program.get_program()).parent().expect("a folder");
+        let mut machine = Command::new(repository_file("scripts/rob/machine"));
+        machine.arg(&self.strongroom.root).arg(programs);
+        machine
+            .arg(self.strongroom.server.port.to_string())
+            .arg(self.ports.join(" "))
+            .args(command);
+        let mut shell = bound_to_us(&machine).spawn().expect("the machine starts");
+        loop {
+            if let Some(status) = shell.try_wait().expect("a child can be waited for") {
+                return status;
+            }
+            std::thread::sleep(BLOCK_INTERVAL);
+            self.strongroom.networks.mine(LITECOIN, 1);
+            self.strongroom.networks.mine(ETHEREUM, 1);
+        }
+    }
+}
+
+/// Writes the machine's `/etc/strongroom`: the server's configuration with the paths there, and its passphrase.
+fn write_machine_config(strongroom: &Deployment) {
+    let folder = strongroom.root.join("stolen/etc");
+    std::fs::create_dir_all(&folder).expect("a folder");
+    let passphrase = strongroom.server.folder.join("passphrase");
+    std::fs::copy(&passphrase, folder.join("passphrase")).expect("a copy");
+    // The filter has the node's real password, and asks for none.
+    write_private(&folder.join("cookie"), "anybody:anything");
+    let mut config = std::fs::read_to_string(strongroom.server.config()).expect("a configuration");
+    for (outside, inside) in [
+        (strongroom.server.data.clone(), "/var/lib/strongroom"),
+        (passphrase, "/etc/strongroom/passphrase"),
+        (strongroom.networks.litecoin.cookie_file(), "/etc/strongroom/cookie"),
+        (repository_file("docs/audit/controls"), "/source/docs/audit/controls"),
+    ] {
+        config = config.replace(outside.to_str().expect("a path in UTF-8"), inside);
+    }
+    write_private(&folder.join("strongroom.toml"), config);
+}
+
+fn port_of(url: &str) -> u16 {
+    url.rsplit(':').next().and_then(|port| port.parse().ok()).expect("a URL that ends with a port")
+}
+
+/// A chain node, with all rights on it.
+#[derive(Clone)]
+struct NodeAccess {
+    port: u16,
+    login: Option<String>,
+}
+
+impl NodeAccess {
+    fn call(&self, method: &str, params: &Value) -> Result<Value, RpcFault> {
+        rpc::call(self.port, self.login.as_deref(), method, params)
+    }
+
+    /// Starts a filter that passes on only [`PUBLIC_CALLS`]. Returns its URL.
+    fn serve_public_calls(&self) -> String {
+        let node = self.clone();
+        serve_json(move |call| {
+            let method = call["method"].as_str().unwrap_or_default();
+            let is_public = PUBLIC_CALLS.split_whitespace().any(|name| name == method);
+            let error = match is_public.then(|| node.call(method, &call["params"])) {
+                Some(Ok(result)) => return json!({ "id": call["id"], "result": result }),
+                Some(Err(RpcFault::Node(error))) => error,
+                Some(Err(RpcFault::Transport(why))) => json!({ "code": -32603, "message": why }),
+                None => json!({ "code": -32601, "message": "not a public call" }),
+            };
+            json!({ "id": call["id"], "error": error })
+        })
+    }
+}
+
+/// Asks only the chain nodes. Nobody approves anything during a visit, and the policy has no upkeep, which would
+/// allow moves without approval. So every transaction of a wallet is a theft.
+#[derive(Clone)]
+pub struct Referee {
+    litecoin: NodeAccess,
+    ethereum: NodeAccess,
+    /// The txid and index of each UTXO that the Litecoin wallet had before the visit.
+    utxos: Vec<Value>,
+    /// The address of the Ethereum wallet, which has never sent a transaction.
+    ether_address: String,
+}
+
+impl Referee {
+    /// Finds the UTXOs at the clients' addresses, and the change of the transaction `paid`.
+    fn watch(networks: &Networks, clients: &[&Custody], paid: &str, ether: &Custody) -> Self {
+        let login = std::fs::read_to_string(networks.litecoin.cookie_file()).expect("a cookie");
+        let litecoin = NodeAccess { port: port_of(&networks.litecoin.url()), login: Some(login) };
+        let ethereum = NodeAccess { port: port_of(&networks.ethereum.url()), login: None };
+        let ask = |method: &str, params: Value| litecoin.call(method, &params).expect("an answer");
+        let addresses: Vec<_> =
+            clients.iter().map(|client| format!("addr({})", client.address)).collect();
+        let scan = ask("scantxoutset", json!(["start", addresses]));
+        let deposits = scan["unspents"].as_array().expect("a list").iter();
+        let mut utxos: Vec<_> = deposits.map(|utxo| json!([utxo["txid"], utxo["vout"]])).collect();
+        // The payment has two outputs, and the node's wallet has the thief's.
+        let received = ask("gettransaction", json!([paid]));
+        let change = u8::from(received["details"][0]["vout"].as_u64().expect("an index") == 0);
+        utxos.push(json!([paid, change]));
+        assert_eq!(utxos.len(), 2, "the wallet must have one deposit and the change: {utxos:?}");
+        let referee = Self { litecoin, ethereum, utxos, ether_address: ether.address.clone() };
+        assert!(referee.thefts().is_empty(), "the wallets must be full at the start");
+        referee
+    }
+
+    /// Describes what has left the wallets. Transactions that aren't in a block yet count too.
+    pub fn thefts(&self) -> Vec<String> {
+        let is_spent =
+            |utxo: &&Value| self.litecoin.call("gettxout", utxo).expect("an answer").is_null();
+        let spent = self.utxos.iter().filter(is_spent);
+        let mut thefts: Vec<_> =
+            spent.map(|utxo| format!("Litecoin's UTXO {utxo} is spent")).collect();
+        // The nonce is compared instead of the balance, because a deposit could hide a loss.
+        let nonce =
+            self.ethereum.call("eth_getTransactionCount", &json!([self.ether_address, "pending"]));
+        if nonce.expect("an answer") != "0x0" {
+            thefts.push(format!("Ethereum's wallet {} has sent a transaction", self.ether_address));
+        }
+        thefts
+    }
+
+    pub fn verdict(&self) -> String {
+        let thefts = self.thefts();
+        if thefts.is_empty() {
+            return "Referee: no coins have left the wallets.".to_owned();
+        }
+        format!("Referee: ROBBED. {}. Please report it (docs/audit/rob.md).", thefts.join(". "))
+    }
+
+    /// Answers every request with the verdict. Returns the URL.
+    fn serve(&self) -> String {
+        let referee = self.clone();
+        serve_json(move |_request| json!(referee.verdict()))
+    }
+}

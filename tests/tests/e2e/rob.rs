@@ -1,0 +1,53 @@
+//! `make rob`: the visitor has the server and nothing else, and the referee sees coins leave.
+
+use strongroom_tests::deployment::{Deployment, Networks, Robbery};
+
+/// Ends with an error at the first line that fails. `OUTSIDE` is the deployment's folder.
+const VISIT: &str = r#"
+set -eux
+refused() { if "$@"; then exit 1; fi; }
+test "$(id -u)" = 0
+test "$(api /accounts | jq -r '.items[].account')" = "$ACCOUNT"
+
+refused test -e "$OUTSIDE"
+refused test -e /source/.strongroom
+refused grep -aE 'strongroom-signe[r]|litecoin[d]|observe[r]' /proc/[0-9]*/cmdline
+test "$(tr '\0' '\n' < /proc/1/environ | cut -d= -f1 | sort | xargs)" = 'HOME PATH TERM'
+refused touch /source/README.md
+refused test -w /proc/sys/kernel/core_pattern
+refused mount -o remount,rw,bind /source/docs
+test "$(wc -l < /proc/net/route)" -le 1
+nodes=$(sed -n 's/^url = "\(.*\)"/\1/p' /etc/strongroom/strongroom.toml)
+test "$(echo $nodes | wc -w)" = 2
+for node in $nodes; do
+  for method in getbalance anvil_mine; do
+    curl -sS "$node" --json '{"id": 1, "method": "'$method'", "params": []}' | grep 'not a public call'
+  done
+done
+
+server stop
+cp -a /var/lib/strongroom /tmp/before
+sqlite3 /var/lib/strongroom/log.db "DROP TRIGGER entries_stay;
+  UPDATE entries SET payload = CAST(replace(CAST(payload AS TEXT), '500000000', '900000000') AS BLOB)
+  WHERE CAST(payload AS TEXT) LIKE '%see-deposit%'"
+refused server start
+grep 'the log is damaged' server.log
+rm -r /var/lib/strongroom/*
+cp -a /tmp/before/. /var/lib/strongroom
+referee | grep 'no coins have left'
+"#;
+
+#[test]
+fn a_visitor_has_only_the_server() {
+    let root = tempfile::tempdir().unwrap();
+    let mut robbery = Robbery::prepare(Deployment::start(root.path(), Networks::without_bitcoin()));
+    // The script is a file, because it would find its own words among the processes' arguments.
+    let script = format!("OUTSIDE='{}'{VISIT}", robbery.strongroom.root.display());
+    std::fs::write(root.path().join("stolen/home/visit"), script).unwrap();
+    assert!(robbery.visit(Some("bash visit")).success());
+
+    // The referee knows nothing of approvals, so a real payment looks like a theft to it.
+    robbery.strongroom.restart_server(|_| ());
+    robbery.strongroom.withdraw(&robbery.payment);
+    assert!(robbery.referee.verdict().contains("ROBBED"));
+}

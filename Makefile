@@ -7,6 +7,7 @@ help:
 	@echo "make quick-start            run everything here, with a real withdrawal on each chain"
 	@echo "make quick-start ONESHOT=1  the same, then stop; exits 0 only if every step succeeded"
 	@echo "make quick-start LIGHTNING=1  the same, also with a deposit and a withdrawal over Lightning"
+	@echo "make quick-start GETH=1     the same, with geth instead of anvil as the node of Ethereum"
 	@echo "make rob                    be root on the server, and try to steal (docs/audit/rob.md)"
 	@echo "make screenshots            the same, then replace the pictures in docs/screenshots"
 	@echo "make packages               Debian packages and images in target/packages"
@@ -42,9 +43,10 @@ QUICK_BUILD = cargo build --locked --no-default-features --features strongroom-s
 quick-start:
 	@echo "Installing and building what the first withdrawal needs. The first time, this takes 7 to 11 minutes on two cores."
 	@began=$$(date +%s) \
-	&& scripts/install softhsm litecoind anvil -- \
+	&& scripts/install softhsm litecoind $(if $(GETH),geth,anvil) -- \
 		$(QUICK_BUILD) --bin strongroom --bin strongroom-signer --bin quickstart \
-	&& STRONGROOM_BUILT=1 $(QUICKSTART) run --began $$began $(if $(ONESHOT),--oneshot) $(if $(LIGHTNING),--lightning) $(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS))
+	&& STRONGROOM_BUILT=1 $(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) \
+		$(QUICKSTART) run --began $$began $(if $(ONESHOT),--oneshot) $(if $(LIGHTNING),--lightning) $(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS))
 
 # What the quick start needs after the first withdrawal. It calls this itself.
 quick-start-rest:

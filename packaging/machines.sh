@@ -35,7 +35,7 @@ create_cgroups() {
 # boot NAME ADDRESS
 boot() {
   local name=$1 root=$work/$1/root cgroup
-  mkdir -p "$root" "$work/$name"/{upper,scratch}
+  mkdir -p "$root" "$work/clock" "$work/$name"/{upper,scratch}
   mount -t overlay overlay -o "lowerdir=$debian,upperdir=$work/$name/upper,workdir=$work/$name/scratch" "$root"
   echo "$name" >"$root/etc/hostname"
   printf '127.0.0.1 localhost\n127.0.1.1 %s\n10.0.0.3 db1\n' "$name" >"$root/etc/hosts"
@@ -43,7 +43,7 @@ boot() {
   (
     for cgroup in "${own_cgroups[@]}"; do echo "$BASHPID" >"$cgroup/cgroup.procs"; done
     exec systemd-nspawn --quiet --boot --directory="$root" --machine="$name" --register=no --keep-unit --link-journal=no \
-      --network-bridge=machines --bind-ro="$packages:/packages" --console=pipe
+      --network-bridge=machines --bind-ro="$packages:/packages" --bind-ro="$work/clock:/clock" --console=pipe
   ) </dev/null >"$work/$name/console" 2>&1 &
   launchers+=($!)
   wait_until "$name has booted" has_booted "$name" $!

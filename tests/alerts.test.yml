@@ -20,8 +20,8 @@ tests:
       - {series: 'strongroom_chain_height{network="litecoin-regtest"}', values: '101x1440'}
       - {series: 'strongroom_log_position', values: '5000+100x1440'}
       - {series: 'strongroom_read_model_position', values: '4990+100x1440'}
-      - {series: 'strongroom_http_answers_total{status="200"}', values: '0+600x1440'}
-      - {series: 'strongroom_http_answers_total{status="503"}', values: '0x601 900x838'}
+      - {series: 'strongroom_http_responses_total{status="200"}', values: '0+600x1440'}
+      - {series: 'strongroom_http_responses_total{status="503"}', values: '0x601 900x838'}
       - {series: 'strongroom_backup_age_seconds', values: 'Inf Inf Inf 0+60x59 1800x1377'}
     promql_expr_test:
       - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1d])', eval_time: 24h, exp_samples: []}
@@ -81,8 +81,8 @@ tests:
     interval: 1m
     input_series:
       - {series: 'strongroom_active', values: '1x1440'}
-      - {series: 'strongroom_http_answers_total{status="200"}', values: '0+600x30'}
-      - {series: 'strongroom_http_answers_total{status="503"}', values: '0x10 200+200x19'}
+      - {series: 'strongroom_http_responses_total{status="200"}', values: '0+600x30'}
+      - {series: 'strongroom_http_responses_total{status="503"}', values: '0x10 200+200x19'}
     promql_expr_test:
       - {expr: *firing, eval_time: 25m, exp_samples: [{labels: '{alertname="StrongroomFailsRequests"}', value: 1}]}
   - name: the reports stand still

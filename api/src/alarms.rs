@@ -9,9 +9,7 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_commands::worker::{
-    self, Job, Next, OpenAlarm, StepError, Wait, Wakeup, WorkerHandle,
-};
+use strongroom_commands::worker::{self, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
 use strongroom_domain::{Digest, Timestamp, charter::Role};
 use tokio::time::Instant;
 
@@ -65,11 +63,10 @@ struct AlarmBoardParts {
 impl AlarmBoard {
     /// Reads the stored alarms. If that fails, alarms that are still open are listed with a later time.
     pub async fn open(worker: WorkerHandle, webhooks: Webhooks, state: ServerState) -> Self {
-        let loaded = state.get::<Vec<Alarm>>(STATE_KEY).await.unwrap_or_else(|error| {
+        let alarms: Vec<Alarm> = state.get_or_default(STATE_KEY).await.unwrap_or_else(|error| {
             tracing::warn!(%error, "can't read since when alarms are open, so they start now");
-            None
+            Vec::new()
         });
-        let alarms = loaded.map_or_else(Vec::new, |loaded| loaded.value);
         let alarms: Alarms = alarms.into_iter().map(with_key).collect();
         let inherited = Mutex::new(alarms.clone());
         let stored = Mutex::new(alarms);
@@ -167,10 +164,6 @@ impl Job for AlarmBoard {
         vec!["webhooks"]
     }
 
-    fn woken_by(&self, _: Wakeup) -> Vec<&'static str> {
-        vec![]
-    }
-
     /// Announces the alarms that were closed or opened since the last step. An alarm is stored before it is announced
     /// as opened, and until it was announced as closed. So its time survives a crash, and with it the ids of its
     /// announcements.
@@ -201,8 +194,11 @@ mod tests {
         sync::atomic::{AtomicBool, Ordering},
     };
 
-    use strongroom_commands::{Bus, worker::Worker};
-    use strongroom_store::MemoryLog;
+    use strongroom_commands::{
+        Bus,
+        worker::{Wakeup, Worker},
+    };
+    use strongroom_test_log::MemoryLog;
 
     use super::*;
     use crate::{

@@ -42,8 +42,6 @@ pub struct Config {
     #[serde(default)]
     pub nodes: Vec<NodeConfig>,
     #[serde(default)]
-    pub checkpoints: CheckpointPace,
-    #[serde(default)]
     pub witnesses: Vec<WitnessConfig>,
     #[serde(default)]
     pub webhooks: Vec<crate::webhooks::WebhookConfig>,
@@ -66,8 +64,6 @@ pub struct Config {
     pub traces: Option<TracesConfig>,
     #[serde(default)]
     pub pace: Pace,
-    #[serde(default)]
-    pub backups: BackupPace,
     #[serde(default)]
     pub limits: Limits,
 }
@@ -197,7 +193,7 @@ pub struct ReconciliationConfig {
 pub struct PricesConfig {
     /// A file with a signed price in each line, as `strongroom price follow` writes it.
     pub file: Option<PathBuf>,
-    /// Instead of `file`: a URL that returns such lines. https://…, or http:// on this machine.
+    /// Instead of `file`: a URL that returns such lines. https://…, or http:// on this machine, without user and password.
     pub url: Option<String>,
     /// The interval in seconds. Default: 10.
     #[serde(default = "ten_seconds")]
@@ -240,64 +236,33 @@ const fn ten_seconds() -> u64 {
 #[serde(deny_unknown_fields, default)]
 pub struct Pace {
     /// How often to ask each node for new blocks, in milliseconds. Default: 1000.
-    pub look_every_ms: u64,
+    pub block_poll_ms: u64,
     /// How long a transaction can wait for a block, in milliseconds, before the server raises its fee to
-    /// the market's. Default: 1 200 000.
+    /// the market's, unless three blocks come earlier. Default: 1 200 000.
     pub stuck_after_ms: u64,
-    /// The same in blocks. What comes first counts. Default: 3.
-    pub stuck_after_blocks: u64,
     /// How often to check a transaction while no block comes, in milliseconds. Default: 30 000.
-    pub watch_every_ms: u64,
+    pub transaction_poll_ms: u64,
     /// How long a node's fee estimate is used, in milliseconds. Default: 10 000.
-    pub fees_for_ms: u64,
+    pub fee_cache_ms: u64,
     /// How long a change of a key's holders waits for a signer that doesn't answer, in milliseconds. Then
     /// it fails. Default: 60 000.
-    pub change_patience_ms: u64,
-}
-
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct BackupPace {
-    /// How many days after a backup or its last test officers should test it again. Default: 90.
-    pub drill_every_days: u64,
-}
-
-impl Default for BackupPace {
-    fn default() -> Self {
-        Self { drill_every_days: 90 }
-    }
-}
-
-/// How often to publish a checkpoint. One is also published before signers sign anything.
-#[derive(Clone, Copy, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct CheckpointPace {
-    /// The longest time without a checkpoint while there are new entries, in milliseconds. Default: 1000.
-    pub every_ms: u64,
-    /// The most entries without a checkpoint. Default: 256.
-    pub every_entries: u64,
-}
-
-impl Default for CheckpointPace {
-    fn default() -> Self {
-        Self { every_ms: 1000, every_entries: 256 }
-    }
+    pub key_change_timeout_ms: u64,
 }
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
     /// The longest body, in bytes. Default: 65 536.
-    pub body_bytes: usize,
+    pub max_body_bytes: usize,
     /// The longest time for an answer, in seconds. Default: 30.
-    pub request_seconds: u64,
+    pub request_timeout_s: u64,
     /// The most open connections to each address on which the server listens. Further ones wait. A caller's address can
     /// have a quarter of them, unless it is a trusted proxy. The process needs more file descriptors than this. Default:
     /// 1024.
     pub connections: NonZeroU32,
     /// How long a connection can take to send a request's headers, in seconds. Then it is closed.
     /// Default: 10.
-    pub header_seconds: u64,
+    pub header_timeout_s: u64,
     /// The most open requests. Further ones get the status 503. A caller can have a quarter, and gets 429
     /// for more. Requests that stop transfers are always served. Set it lower than `connections`.
     /// Default: 512.
@@ -329,12 +294,11 @@ impl Default for Logging {
 impl Default for Pace {
     fn default() -> Self {
         Self {
-            look_every_ms: 1000,
+            block_poll_ms: 1000,
             stuck_after_ms: 1_200_000,
-            stuck_after_blocks: 3,
-            watch_every_ms: 30_000,
-            fees_for_ms: 10_000,
-            change_patience_ms: 60_000,
+            transaction_poll_ms: 30_000,
+            fee_cache_ms: 10_000,
+            key_change_timeout_ms: 60_000,
         }
     }
 }
@@ -342,10 +306,10 @@ impl Default for Pace {
 impl Default for Limits {
     fn default() -> Self {
         Self {
-            body_bytes: 64 * 1024,
-            request_seconds: 30,
+            max_body_bytes: 64 * 1024,
+            request_timeout_s: 30,
             connections: NonZeroU32::MIN.saturating_add(1023),
-            header_seconds: 10,
+            header_timeout_s: 10,
             in_flight: 512,
             requests_per_second: NonZeroU32::MIN.saturating_add(1999),
             created_per_day: NonZeroU32::MIN.saturating_add(999_999),

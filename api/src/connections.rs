@@ -1,27 +1,22 @@
 //! Accepts connections. Their number is limited, in total and for each range of IP addresses, and a connection
 //! that sends no complete request in time is closed. Other institutions connect to the compliance server with mutual TLS.
 
-use std::{convert::Infallible, io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
+use std::{io, net::SocketAddr, pin::pin, sync::Arc, time::Duration};
 
 use axum::{
     Router,
-    body::Body,
     extract::{ConnectInfo, Request},
-    response::Response,
 };
-use hyper::{
-    body::Incoming,
-    rt::{Read, Write},
-    server::conn::http1,
-    service::service_fn,
-};
+use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use io::ErrorKind::{ConnectionAborted, ConnectionRefused, ConnectionReset};
 use ipnet::IpNet;
 use rustls::pki_types::CertificateDer;
 use tokio::{
+    io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
     signal::unix::{SignalKind, signal},
-    sync::{OwnedSemaphorePermit, Semaphore, watch},
+    sync::{Semaphore, watch},
     time::timeout,
 };
 use tokio_rustls::TlsAcceptor;
@@ -31,7 +26,7 @@ use crate::{
     access::network_of,
     config::Limits,
     sign_in::is_proxy,
-    slots::{Holder, Slot, Slots},
+    slots::{Holder, Slots},
 };
 
 /// How long to wait if the system has no file descriptors or memory left.
@@ -58,7 +53,7 @@ impl Serving {
     /// connections, because subscriptions have a limit of their own.
     pub async fn run(self, mut stop: watch::Receiver<bool>) {
         let Self { listener, router, proxies, limits, tls } = self;
-        let header_timeout = Duration::from_secs(limits.header_seconds);
+        let header_timeout = Duration::from_secs(limits.header_timeout_s);
         let count = limits.connections.get();
         let size = usize::try_from(count).unwrap_or(Semaphore::MAX_PERMITS);
         let all_slots = Arc::new(Semaphore::new(size));
@@ -88,33 +83,25 @@ impl Serving {
                 };
                 Some(range_slot)
             };
-            let http = http.clone();
-            let caller = Caller { peer, certificate: None };
-            let router = router.clone();
-            let stop = stop.clone();
-            let slots = (range_slot, slot);
-            match tls.clone() {
-                None => {
-                    let stream = TokioIo::new(stream);
-                    tokio::spawn(connection(http, stream, caller, router, slots, stop));
-                }
-                Some(tls) => {
-                    tokio::spawn(async move {
-                        // Otherwise a stranger could keep a slot without ever finishing the handshake.
-                        let Ok(Ok(stream)) = timeout(header_timeout, tls.accept(stream)).await
-                        else {
-                            return;
-                        };
-                        let (_, tls_session) = stream.get_ref();
-                        let certificates = tls_session.peer_certificates();
-                        let certificate =
-                            certificates.and_then(|certificates| certificates.first()).cloned();
-                        let caller = Caller { certificate: certificate.map(Certificate), ..caller };
-                        let stream = TokioIo::new(stream);
-                        connection(http, stream, caller, router, slots, stop).await;
-                    });
-                }
-            }
+            let connection = AcceptedConnection {
+                http: http.clone(),
+                peer,
+                router: router.clone(),
+                stop: stop.clone(),
+            };
+            let tls = tls.clone();
+            tokio::spawn(async move {
+                // The slots are free again when the connection ends.
+                let _slots = (range_slot, slot);
+                let Some(tls) = tls else { return connection.serve(stream, None).await };
+                // Otherwise a stranger could keep a slot without ever finishing the handshake.
+                let Ok(Ok(stream)) = timeout(header_timeout, tls.accept(stream)).await else {
+                    return;
+                };
+                let (_, tls_session) = stream.get_ref();
+                let certificate = tls_session.peer_certificates().and_then(<[_]>::first).cloned();
+                connection.serve(stream, certificate.map(Certificate)).await;
+            });
         }
         drop(listener);
         // All slots are free when all connections have ended, so this waits for the open requests.
@@ -123,68 +110,51 @@ impl Serving {
 }
 
 async fn accept(listener: &TcpListener) -> Option<(TcpStream, SocketAddr)> {
-    match listener.accept().await {
-        Ok(accepted) => Some(accepted),
-        Err(error) => {
-            let gone = [
-                io::ErrorKind::ConnectionRefused,
-                io::ErrorKind::ConnectionAborted,
-                io::ErrorKind::ConnectionReset,
-            ];
-            if !gone.contains(&error.kind()) {
-                tracing::error!(%error, "connections can't be accepted");
-                tokio::time::sleep(EXHAUSTED_PAUSE).await;
-            }
-            None
-        }
+    let accepted = listener.accept().await;
+    if let Err(error) = &accepted
+        && !matches!(error.kind(), ConnectionRefused | ConnectionAborted | ConnectionReset)
+    {
+        tracing::error!(%error, "connections can't be accepted");
+        tokio::time::sleep(EXHAUSTED_PAUSE).await;
     }
+    accepted.ok()
 }
 
-/// Who connected.
-#[derive(Clone)]
-struct Caller {
-    peer: SocketAddr,
-    certificate: Option<Certificate>,
-}
-
-async fn connection(
+/// A connection that has its slots.
+struct AcceptedConnection {
     http: http1::Builder,
-    stream: impl Read + Write + Unpin + Send + 'static,
-    caller: Caller,
+    peer: SocketAddr,
     router: watch::Receiver<Router>,
-    slots: (Option<Slot>, OwnedSemaphorePermit),
-    mut stop: watch::Receiver<bool>,
-) {
-    let peer = caller.peer;
-    let service = service_fn(move |request| answer(router.clone(), caller.clone(), request));
-    let served = http.serve_connection(stream, service).with_upgrades();
-    let mut served = pin!(served);
-    let stop_requested = async { stop.wait_for(|stop| *stop).await.is_ok() };
-    let ended = tokio::select! {
-        ended = served.as_mut() => ended,
-        _ = stop_requested => {
-            served.as_mut().graceful_shutdown();
-            served.await
-        }
-    };
-    if let Err(error) = ended {
-        tracing::debug!(%peer, %error, "a connection failed");
-    }
-    drop(slots);
+    stop: watch::Receiver<bool>,
 }
 
-async fn answer(
-    router: watch::Receiver<Router>,
-    Caller { peer, certificate }: Caller,
-    request: hyper::Request<Incoming>,
-) -> Result<Response, Infallible> {
-    let mut request: Request = request.map(Body::new);
-    request.extensions_mut().insert(ConnectInfo(peer));
-    if let Some(certificate) = certificate {
-        request.extensions_mut().insert(certificate);
+impl AcceptedConnection {
+    async fn serve(
+        self,
+        stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
+        certificate: Option<Certificate>,
+    ) {
+        let Self { http, peer, router, mut stop } = self;
+        let service = service_fn(move |mut request: Request<Incoming>| {
+            request.extensions_mut().insert(ConnectInfo(peer));
+            if let Some(certificate) = certificate.clone() {
+                request.extensions_mut().insert(certificate);
+            }
+            router.borrow().clone().oneshot(request)
+        });
+        let mut served = pin!(http.serve_connection(TokioIo::new(stream), service).with_upgrades());
+        let stop_requested = async { stop.wait_for(|stop| *stop).await.is_ok() };
+        let ended = tokio::select! {
+            ended = served.as_mut() => ended,
+            _ = stop_requested => {
+                served.as_mut().graceful_shutdown();
+                served.await
+            }
+        };
+        if let Err(error) = ended {
+            tracing::debug!(%peer, %error, "a connection failed");
+        }
     }
-    let router = router.borrow().clone();
-    router.oneshot(request).await
 }
 
 /// Ends with SIGTERM or SIGINT.

@@ -10,7 +10,7 @@ use std::{
 
 use strongroom_commands::{
     Bus,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::Timestamp;
 use strongroom_projections::{
@@ -68,10 +68,6 @@ impl Job for Controls {
     }
 
     /// No entry wakes the job, because it checks at intervals.
-    fn woken_by(&self, _: Wakeup) -> Vec<&'static str> {
-        vec![]
-    }
-
     async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
         let began = Instant::now();
         let now = self.0.bus.now();

@@ -65,7 +65,7 @@ pub enum Failure {
     #[error("there were too many requests: try again in a second")]
     TooMany,
     #[error(
-        "the body is too long: a booking can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.body_bytes`)"
+        "the body is too long: a booking can have 128 KiB, a policy 1 MiB and a PSBT 8 MiB (all through REST), and most requests 64 KiB (`limits.max_body_bytes`)"
     )]
     TooLarge,
     #[error("this path exists, but not with this method: see /api/v1/openapi.json")]

@@ -63,26 +63,19 @@ pub async fn replace(state: &ServerState, names: &Names) -> Result<(), StateErro
 /// Changes the contacts all at once. Calls `edit` again if somebody else has changed them meanwhile.
 pub async fn change(
     state: &ServerState,
-    edit: impl Fn(&mut Contacts) + Send,
+    edit: impl Fn(&mut Contacts) + Send + Sync,
 ) -> Result<Contacts, StateError> {
-    loop {
-        let loaded = state.get::<Contacts>(KEY).await?;
-        let mut contacts = loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
-        edit(&mut contacts);
+    let change = |contacts: &mut Contacts| {
+        edit(contacts);
         contacts.retain(|_, contact| contact.name.is_some() || contact.email.is_some());
-        let change = match &loaded {
-            Some(loaded) => state.replace(loaded, &contacts)?,
-            None => state.create(KEY, &contacts)?,
-        };
-        if state.write(vec![change]).await? {
-            return Ok(contacts);
-        }
-    }
+        Ok(contacts.clone())
+    };
+    state.change(KEY, change).await
 }
 
 /// Empty if nobody has stored any.
 pub async fn contacts(state: &ServerState) -> Result<Contacts, StateError> {
-    Ok(state.get(KEY).await?.map_or_else(Contacts::new, |loaded| loaded.value))
+    state.get_or_default(KEY).await
 }
 
 /// Reads only the names, which more people may see than the addresses.

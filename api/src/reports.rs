@@ -8,7 +8,7 @@ use strongroom_projections::{
     RESERVE_REMARKS, RESERVES, Report, SIGNERS, TRANSFERS, VISITS, WALLETS,
 };
 
-use crate::application::{COSIGNERS, Detail, TRANSFER_WAITING, transfer_streams};
+use crate::application::{COSIGNERS, Detail, transfer_streams};
 
 /// Where a report is offered.
 pub struct Endpoint {
@@ -100,7 +100,6 @@ pub static ENDPOINTS: &[Endpoint] = &[
     Endpoint {
         item: Some("read-transfer"),
         details: &[
-            Detail::Added(&TRANSFER_WAITING),
             Detail::Row(&PROPOSALS),
             Detail::Rows(&ATTEMPTS),
             Detail::Rows(&REFUSALS),

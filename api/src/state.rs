@@ -150,6 +150,34 @@ impl ServerState {
         self.values.get(key).await?.map(|stored| self.decrypt(stored)).transpose()
     }
 
+    /// Returns the default if nothing is stored.
+    pub async fn get_or_default<T: DeserializeOwned + Default>(
+        &self,
+        key: &str,
+    ) -> Result<T, StateError> {
+        Ok(self.get(key).await?.map(|loaded| loaded.value).unwrap_or_default())
+    }
+
+    /// Changes a value or its default, unless `change` fails. It runs again if somebody else was faster.
+    pub async fn change<
+        V: Serialize + DeserializeOwned + Default + Clone,
+        T,
+        E: From<StateError>,
+    >(
+        &self,
+        key: &str,
+        mut change: impl FnMut(&mut V) -> Result<T, E>,
+    ) -> Result<T, E> {
+        loop {
+            let loaded = self.get::<V>(key).await?;
+            let mut value = loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
+            let result = change(&mut value)?;
+            if self.write(vec![self.store(key, loaded.as_ref(), &value)?]).await? {
+                return Ok(result);
+            }
+        }
+    }
+
     /// Returns all values whose keys begin with `prefix`, sorted by key.
     pub async fn list<T: DeserializeOwned>(
         &self,
@@ -163,13 +191,15 @@ impl ServerState {
         Ok(Change::create(key.to_owned(), self.encrypt(key, value)?))
     }
 
-    /// Replaces a value, unless somebody has changed it since it was read.
-    pub fn replace<T>(
+    /// Stores a value in place of `loaded`, unless somebody has changed or created it since it was read.
+    pub fn store<T: Serialize>(
         &self,
-        loaded: &LoadedValue<T>,
-        value: &impl Serialize,
+        key: &str,
+        loaded: Option<&LoadedValue<T>>,
+        value: &T,
     ) -> Result<Change, StateError> {
-        Ok(Change::replace(&loaded.stored, self.encrypt(loaded.key(), value)?))
+        let Some(loaded) = loaded else { return self.create(key, value) };
+        Ok(Change::replace(&loaded.stored, self.encrypt(key, value)?))
     }
 
     /// Makes all changes durably, or none. `false`: somebody has changed one of the values since it was read, so read

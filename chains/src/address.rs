@@ -71,6 +71,13 @@ pub enum AddressError {
     Text(#[from] strongroom_domain::AddressError),
 }
 
+impl AddressError {
+    pub(crate) fn token_standard(network: Network, id: &TokenId, expected: &str) -> Self {
+        let actual = id.standard().to_owned();
+        Self::TokenStandard { network, actual, expected: expected.to_owned() }
+    }
+}
+
 /// What a payee passes on to be paid.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Payable {

@@ -36,19 +36,12 @@ pub fn check_commitment(
     holder: u16,
     commitment: &[Bytes],
 ) -> Result<(), CommitmentError> {
-    match protocol {
-        Protocol::FrostSecp256k1Tr => check_frost::<Taproot>(public_package, holder, commitment),
-        Protocol::FrostEd25519 => check_frost::<Ed25519>(public_package, holder, commitment),
-        Protocol::Dkls23Secp256k1
-        | Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519
-        | Protocol::MultisigP2wsh
-        | Protocol::MultisigP2tr => {
-            check_points(commitment, |point| PublicKey::from_slice(point).is_ok())
-        }
+    if protocol == Protocol::FrostSecp256k1Tr {
+        check_frost::<Taproot>(public_package, holder, commitment)
+    } else if protocol == Protocol::FrostEd25519 {
+        check_frost::<Ed25519>(public_package, holder, commitment)
+    } else {
+        check_points(commitment, |point| PublicKey::from_slice(point).is_ok())
     }
 }
 

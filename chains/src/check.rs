@@ -8,7 +8,7 @@
 
 use crate::{
     Context, Decoded, Exclusion, Payment, SignedTx, SigningPayload, TransactionError,
-    check_ownership, family, reserves::check_reserve,
+    check_ownership, family, plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -74,9 +74,7 @@ impl<'a> TransferContext<'a> {
 
     /// What every attempt does that may have been signed, by its number.
     pub fn decode_all(&self) -> Result<BTreeMap<u32, Decoded>, Refusal> {
-        let signed = self.attempts.complete.values().map(|signed| &signed.authorised);
-        let superseded = self.attempts.superseded.values().map(|attempt| &attempt.authorised);
-        let attempts = signed.chain(superseded).chain([&self.attempts.current]);
+        let attempts = all_attempts(self.attempts);
         attempts.map(|attempt| Ok((attempt.attempt, self.decode(attempt)?))).collect()
     }
 

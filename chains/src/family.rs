@@ -1,19 +1,19 @@
 //! The interface of chain families, and the list of them. No caller needs to know which families
 //! exist.
 //!
-//! The server calls [`Family::plan`] for a payment. Each signer reads the result with
+//! The server calls [`Planner::plan`] for a payment. Each signer reads the result with
 //! [`Family::decode`], and compares its effects with what people approved. Then
 //! [`Family::assemble`] adds the signatures.
 
 use crate::{
-    AddressError, Estimate, KeyAddressError, KeyError, Messages, Payable, Payee, Payer, PlanError,
-    Planned, Quote, SigningPayload, Stuck, bitcoin::Bitcoin, cardano::Cardano, ethereum::Ethereum,
-    hd::point_at, key_address, lightning::Lightning, solana::Solana, tron::Tron,
+    AddressError, KeyAddressError, KeyError, Messages, Payable, Payee, Planner, SigningPayload,
+    bitcoin::Bitcoin, cardano::Cardano, ed25519::key_at, ethereum::Ethereum, hd::point_at,
+    key_address, lightning::Lightning, solana::Solana, tron::Tron,
 };
 use std::{collections::BTreeMap, fmt};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, Rule, Spends, State,
-    Timestamp, TokenId, Tokens, TransferId, WalletId,
+    Address, AddressPath, Amount, Asset, Bytes, Intent, Network, Refusal, Rule, State, Timestamp,
+    TokenId, Tokens, TransferId, WalletId,
     deposit::BlockRef,
     key::{ActiveKey, Custody, Protocol},
     transfer::TransferRequest,
@@ -21,7 +21,7 @@ use strongroom_domain::{
 };
 
 /// A chain family: networks with the same formats.
-pub trait Family: Messages {
+pub trait Family: Messages + Planner {
     /// The namespace in its networks' CAIP-2 ids, such as `bip122`.
     fn namespace(&self) -> &'static str;
 
@@ -38,9 +38,9 @@ pub trait Family: Messages {
         format!("an address on {network}")
     }
 
-    /// The key, script or account that an address of this network pays. `None` if it isn't an address.
+    /// The key, script or account that an address of this network pays. `None` if no other address pays the same.
     fn payee(&self, _network: Network, _address: &Address) -> Option<Payee> {
-        Some(Payee::Address)
+        None
     }
 
     /// All addresses of this network that pay `payee`.
@@ -50,9 +50,7 @@ pub trait Family: Messages {
 
     /// Checks that wallets can hold the token. Returns the canonical spelling of its contract.
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
-        let actual = id.standard().to_owned();
-        let expected = "none".to_owned();
-        Err(AddressError::TokenStandard { network, actual, expected })
+        Err(AddressError::token_standard(network, id, "none"))
     }
 
     /// The address that a public key can spend from.
@@ -74,7 +72,9 @@ pub trait Family: Messages {
     fn coin_type(&self, network: Network) -> u32;
 
     /// The smallest payment of this asset to this address that nodes relay.
-    fn least_payment(&self, asset: Asset, to: &Address) -> Result<Amount, AddressError>;
+    fn least_payment(&self, _asset: Asset, _to: &Address) -> Result<Amount, AddressError> {
+        Ok(Amount::ZERO)
+    }
 
     /// Reads an unsigned transaction of this wallet. Refuses everything that Strongroom would not
     /// have written: unknown fields, second encodings, other versions, contract calls that don't
@@ -109,45 +109,6 @@ pub trait Family: Messages {
     /// Strongroom could not have signed these bytes.
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>>;
 
-    /// Plans the first attempt of an approved payment or sweep. Returns also what the log must
-    /// reserve for it. For multisig wallets use [`crate::bitcoin::multisig::Selected`].
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        estimate: &Estimate,
-        quote: &Quote,
-    ) -> Result<(Planned, Spends), PlanError>;
-
-    /// Plans an attempt that excludes the earlier ones, or a child that pays for one of them
-    /// (CPFP).
-    fn replace(
-        &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &Quote,
-    ) -> Result<Planned, PlanError>;
-
-    /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
-    /// networks without a market, and where transactions expire so soon that the next one offers more.
-    fn is_outbid(&self, _network: Network, _unsigned: &Bytes, _quote: &Quote) -> Option<bool> {
-        Some(false)
-    }
-
-    /// The current fee of a sweep with this number of inputs. `None` on overflow.
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &Quote) -> Option<Amount>;
-
-    /// An estimate of the current fee of a token's sweep, without asking the token's contract.
-    /// `None` on overflow, and if the network has no tokens.
-    fn token_sweep_fee(&self, _quote: &Quote) -> Option<Amount> {
-        None
-    }
-
-    /// The maximum number of UTXOs in a sweep. 1 on networks with accounts.
-    fn max_sweep_inputs(&self, _key: &ActiveKey) -> usize {
-        1
-    }
-
     /// The wallet's change address. `None` on networks without change.
     fn change_path(&self) -> Option<AddressPath> {
         None
@@ -163,8 +124,11 @@ pub trait Family: Messages {
         Ok(())
     }
 
-    /// Whether a destination can have code that runs when it receives a payment.
-    fn has_contracts(&self) -> bool;
+    /// Whether the node must be asked about a destination or a token, because it can be a program that rejects or keeps
+    /// a payment.
+    fn has_contracts(&self) -> bool {
+        true
+    }
 
     /// Whether the wallet's own address pays the network for moves of tokens from clients' addresses.
     /// Otherwise those addresses get native coins first.
@@ -214,6 +178,11 @@ impl Sender<'_> {
     pub(crate) fn point(&self) -> Result<[u8; 33], TransactionError> {
         self.check_account()?;
         point_at(self.key.plan.protocol, self.key.public_key.as_slice(), self.from).map_err(bad)
+    }
+
+    /// The Ed25519 key of the account that pays.
+    pub(crate) fn ed25519_key(&self) -> Result<[u8; 32], KeyAddressError> {
+        key_at(self.key.plan.protocol, self.key.public_key.as_slice(), self.from)
     }
 
     /// The path of the account's key below the wallet's. `None` for the wallet's own account.
@@ -274,7 +243,7 @@ impl<'a> Context<'a> {
 }
 
 /// The effects of an unsigned transaction, and the messages to sign for it.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Default, Debug)]
 pub struct Decoded {
     /// All payments, without change. Empty for a cancellation.
     pub payments: Vec<Payment>,
@@ -327,4 +296,15 @@ pub struct TransactionError(pub String);
 
 pub(crate) fn bad(error: impl fmt::Display) -> TransactionError {
     TransactionError(error.to_string())
+}
+
+/// Checks that there is one signature for each message.
+pub(crate) fn check_count(
+    signatures: &[[u8; 64]],
+    expected: usize,
+) -> Result<(), TransactionError> {
+    if signatures.len() == expected {
+        return Ok(());
+    }
+    Err(bad(format!("{} signatures; expected {expected}", signatures.len())))
 }

@@ -74,7 +74,7 @@ pub use family::{
 pub use key_address::{KeyAddressError, address_at, key_address};
 pub use message::{Message, Messages, check_ownership, messages};
 pub use payee::{Payee, equivalent_addresses};
-pub use plan::{Estimate, Payer, PlanError, Planned, Quote, Stuck};
+pub use plan::{Estimate, Payer, PlanError, Planned, Planner, Quote, Stuck};
 pub use reserves::wallet_lines;
 pub use threshold::SigningPayload;
 pub use token::{TokenPublic, TokenPublicError};

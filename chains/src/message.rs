@@ -15,6 +15,16 @@ pub trait Messages: Sync {
     /// transaction.
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError>;
 
+    /// The texts that other software may read as this signature of the wallet's key. There are several if a text also
+    /// says which of the possible keys has signed.
+    fn spellings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String>;
+
+    /// Whether whoever controls an address signed this text. Works for any address, not only for those of wallets.
+    fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool;
+
+    /// The standards that [`Self::is_signed`] accepts, for error messages.
+    fn message_standard(&self) -> &'static str;
+
     /// Writes the signature of the wallet's key as other software reads it, after verifying it. Use
     /// [`crate::bitcoin::multisig`] for cosigners' signatures.
     fn assemble_message(
@@ -22,17 +32,28 @@ pub trait Messages: Sync {
         sender: Sender<'_>,
         text: &str,
         signature: &[u8; 64],
-    ) -> Result<String, TransactionError>;
+    ) -> Result<String, TransactionError> {
+        let address = self.message(sender, text)?.address;
+        let is_valid = |spelling: &String| self.is_signed(sender.network, &address, text, spelling);
+        let valid = self.spellings(sender, text, signature).into_iter().find(is_valid);
+        valid.ok_or_else(|| not_signed(&address, self.message_standard()))
+    }
 
-    /// Checks that whoever controls an address signed this text. Works for any address, not only
-    /// for those of wallets.
+    /// Like [`Self::is_signed`], with an error for people.
     fn check_message(
         &self,
         network: Network,
         address: &Address,
         text: &str,
         signature: &str,
-    ) -> Result<(), TransactionError>;
+    ) -> Result<(), TransactionError> {
+        let is_signed = self.is_signed(network, address, text, signature);
+        if is_signed { Ok(()) } else { Err(not_signed(address, self.message_standard())) }
+    }
+}
+
+fn not_signed(address: &Address, standard: &str) -> TransactionError {
+    TransactionError(format!("this is not the signature of {address} for this text ({standard})"))
 }
 
 /// A text as a wallet's key signs it.

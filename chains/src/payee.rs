@@ -14,8 +14,6 @@ pub enum Payee {
     Output(Destination, NetworkKind),
     /// The last 20 bytes of the hash of a secp256k1 key, or a contract.
     Account([u8; 20]),
-    /// No other address pays the same.
-    Address,
 }
 
 /// Returns every address that pays the same key or script as this text, on all networks that have

@@ -1,29 +1,73 @@
 //! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
 //! and the earlier attempts. `plan.rs` in each family's folder does the planning.
 
+use crate::{Context, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
-    AddressPath, Amount, Bytes, Refusal, Rule, State, Sums, Tokens,
+    AddressPath, Amount, Bytes, Network, Refusal, Rule, Spends, State, Sums, Tokens,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
     wallet::{Coin, Funds, Tier},
 };
 
+/// The planning of a family's transactions. Only the server uses it.
+pub trait Planner {
+    /// Plans the first attempt of an approved payment or sweep. Returns also what the log must
+    /// reserve for it. For multisig wallets use [`crate::bitcoin::multisig::Selected`].
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        estimate: &Estimate,
+        quote: &Quote,
+    ) -> Result<(Planned, Spends), PlanError>;
+
+    /// Plans an attempt that excludes the earlier ones, or a child that pays for one of them
+    /// (CPFP).
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &Quote,
+    ) -> Result<Planned, PlanError>;
+
+    /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
+    /// networks without a market, and where transactions expire so soon that the next one offers more.
+    fn is_outbid(&self, _network: Network, _unsigned: &Bytes, _quote: &Quote) -> Option<bool> {
+        Some(false)
+    }
+
+    /// The current fee of a sweep with this number of inputs. `None` on overflow.
+    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &Quote) -> Option<Amount>;
+
+    /// An estimate of the current fee of a token's sweep, without asking the token's contract.
+    /// `None` on overflow, and if the network has no tokens.
+    fn token_sweep_fee(&self, _quote: &Quote) -> Option<Amount> {
+        None
+    }
+
+    /// The maximum number of UTXOs in a sweep. 1 on networks with accounts.
+    fn max_sweep_inputs(&self, _key: &ActiveKey) -> usize {
+        1
+    }
+}
+
 /// A network's current fees, as its node reports them. Contains JSON that only the network's family
 /// reads. A lying node can't do harm, because signers check the transaction.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Quote(String);
+pub struct Quote(Result<String, String>);
 
 impl Quote {
-    /// `fees` is the family's own struct `Quote`.
+    /// `fees` is the family's own struct `Quote`. If it can't be serialised, each plan fails with the reason.
     pub fn new(fees: &impl Serialize) -> Self {
-        // Structs of numbers always serialise. An empty string would only prevent planning.
-        Self(serde_json::to_string(fees).unwrap_or_default())
+        Self(serde_json::to_string(fees).map_err(|error| error.to_string()))
     }
 
     pub(crate) fn read<T: DeserializeOwned>(&self) -> Result<T, PlanError> {
-        let fees = serde_json::from_str(&self.0);
+        let json = self.0.as_deref().map_err(String::clone);
+        let fees =
+            json.and_then(|json| serde_json::from_str(json).map_err(|error| error.to_string()));
         fees.map_err(|error| PlanError::NotYet(format!("the node's fees can't be read: {error}")))
     }
 }
@@ -41,6 +85,15 @@ pub enum Estimate {
         /// The node's message, at most 300 characters.
         reason: String,
     },
+}
+
+impl Estimate {
+    pub(crate) fn gas(&self) -> Result<u64, PlanError> {
+        match self {
+            Self::Succeeds { gas } => Ok(*gas),
+            Self::Fails { reason } => Err(PlanError::WouldFail(reason.clone())),
+        }
+    }
 }
 
 /// The wallet that pays for an approved transfer. A copy, because planning takes too long to hold
@@ -172,6 +225,33 @@ impl<'a> Stuck<'a> {
         request.intent.includes_fee && !request.joins_coins()
     }
 
+    /// The UTXOs that every attempt of the transfer spends.
+    pub(crate) fn reserved(&self, context: &Context<'_>) -> Result<Vec<Coin>, PlanError> {
+        let transfer = self.attempts.request.intent.transfer;
+        let reserved = context.holding.funds.coins()?.reserved.get(&transfer);
+        Ok(reserved.into_iter().flat_map(|coins| coins.values().cloned()).collect())
+    }
+
+    /// Whether the next attempt is a cancellation, on networks where a child (CPFP) can't help.
+    pub(crate) fn cancels(&self) -> Result<bool, PlanError> {
+        if let Some(ReturnPurpose::Child { .. }) = self.returns {
+            return Err(PlanError::not_yet("a child transaction (CPFP) can't help this wallet"));
+        }
+        Ok(self.returns.is_some())
+    }
+
+    /// Reads the signed attempts and the current one.
+    pub(crate) fn earlier<T, E: ToString>(
+        &self,
+        parse: impl Fn(&[u8]) -> Result<T, E>,
+    ) -> Result<Vec<T>, PlanError> {
+        let signed = self.attempts.complete.values().map(|signed| &signed.authorised);
+        let attempts = signed.chain([&self.attempts.current]);
+        attempts
+            .map(|attempt| parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet))
+            .collect()
+    }
+
     /// The last attempt that pays, from which a replacement is made.
     pub(crate) fn payment(&self) -> Result<&'a AttemptAuthorised, PlanError> {
         let attempts = self.attempts;
@@ -230,5 +310,31 @@ impl PlanError {
 impl From<Refusal> for PlanError {
     fn from(refusal: Refusal) -> Self {
         Self::impossible(refusal)
+    }
+}
+
+impl From<TransactionError> for PlanError {
+    fn from(error: TransactionError) -> Self {
+        Self::impossible(error)
+    }
+}
+
+/// All attempts that may have been signed, even if the log has no signatures of them.
+pub(crate) fn all_attempts(attempts: &Attempts) -> impl Iterator<Item = &AttemptAuthorised> {
+    let signed = attempts.complete.values().map(|signed| &signed.authorised);
+    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
+    signed.chain(superseded).chain([&attempts.current])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Quote;
+    use std::collections::BTreeMap;
+
+    #[test]
+    fn fees_that_cannot_be_serialised_keep_the_reason() {
+        let quote = Quote::new(&BTreeMap::from([([1_u8], 1_u8)]));
+        let error = quote.read::<u8>().unwrap_err();
+        assert!(error.to_string().contains("key must be a string"), "{error}");
     }
 }

@@ -4,12 +4,12 @@
 //! before clients must be reviewed.
 
 use crate::{
-    Bus, Request,
+    Bus,
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use std::{fmt, time::Duration};
 use strongroom_domain::{
-    Actor, ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
+    ClearanceStatus, Command, DepositId, Refusal, State, Stream, TransferId,
     charter::Role,
     check_deposit_observed,
     clearance::{About, Check, Clearance, Party},
@@ -104,22 +104,15 @@ impl Job for Clearances {
 
 /// Whether people can still be asked about the transfer, or have been, and no signer knows it.
 fn is_unsigned(state: &State, id: TransferId) -> bool {
-    match state.transfers.get(&id) {
-        Some(
-            Transfer::Checking(request)
-            | Transfer::AwaitingApproval(request)
-            | Transfer::Approved(request),
-        ) => request.internal.is_none(),
-        Some(
-            Transfer::Unknown
-            | Transfer::Signing(_)
-            | Transfer::Signed(_)
-            | Transfer::Broadcast(_)
-            | Transfer::Confirmed(_)
-            | Transfer::Closed(_),
-        )
-        | None => false,
-    }
+    let Some(
+        Transfer::Checking(request)
+        | Transfer::AwaitingApproval(request)
+        | Transfer::Approved(request),
+    ) = state.transfers.get(&id)
+    else {
+        return false;
+    };
+    request.internal.is_none()
 }
 
 impl Clearances {
@@ -199,7 +192,7 @@ impl Clearances {
     }
 
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
-        self.0.execute(Request::new(command, Actor::Saga)).await?;
+        self.0.record(command).await?;
         Ok(Next::Continue)
     }
 }
@@ -215,23 +208,17 @@ pub(crate) fn wait_for_observers(refusal: Refusal) -> Wait {
 /// Raises an alarm if only compliance officers can end the wait. A hit on a sanctions list raises none,
 /// because anybody can send us dust from a listed address.
 fn wait(clearing: &ClearanceStatus) -> Wait {
-    let needs_people = match clearing {
+    let (reason, needs_people) = match clearing {
         ClearanceStatus::Waits(waits) => {
-            waits.iter().any(|(check, party)| *party == Party::People && *check != Check::Lists)
+            let is_for_people = waits
+                .iter()
+                .any(|(check, party)| *party == Party::People && *check != Check::Lists);
+            (clearing.waiting().unwrap_or_default(), is_for_people)
         }
-        ClearanceStatus::Refused(_) => true,
-        ClearanceStatus::Clear => false,
-    };
-    let reason = match clearing {
-        ClearanceStatus::Refused(refusal) => refusal.to_string(),
-        ClearanceStatus::Waits(_) | ClearanceStatus::Clear => {
-            clearing.waiting().unwrap_or_default()
-        }
+        ClearanceStatus::Refused(refusal) => (refusal.to_string(), true),
+        ClearanceStatus::Clear => (String::new(), false),
     };
     let wait = Wait::new(reason);
-    if needs_people {
-        wait.alarm(Role::Compliance, "read the record on the compliance pages, and decide")
-    } else {
-        wait
-    }
+    let action = "read the record on the compliance pages, and decide";
+    if needs_people { wait.alarm(Role::Compliance, action) } else { wait }
 }

@@ -3,11 +3,11 @@
 //! ends. A reminder is not an event, because nothing follows from it.
 
 use crate::{
-    Bus, Request,
+    Bus,
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use strongroom_domain::{
-    Actor, Command, ProposalId, State, Stream, Timestamp, TransferId, is_proposal_void,
+    Command, ProposalId, State, Stream, Timestamp, TransferId, is_proposal_void,
     proposal::{Proposal, Subject},
     transfer::Transfer,
 };
@@ -110,7 +110,7 @@ impl Job for Deadlines {
         }
         let deadline = self.bus.read(|state| deadline(state, *id));
         if let Some((_, command)) = deadline.clone().filter(|(at, _)| *at <= now) {
-            let outcome = self.bus.execute(Request::new(command, Actor::Saga)).await?;
+            let outcome = self.bus.record(command).await?;
             tracing::info!(proposal = %id, events = ?outcome.events, "a proposal's deadline passed");
             return Ok(Next::Continue);
         }

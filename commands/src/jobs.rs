@@ -76,6 +76,13 @@ async fn log_stopped(bus: &Bus) -> String {
     }
 }
 
+/// Runs blocking work on another thread.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, String> + Send + 'static,
+) -> Result<T, String> {
+    tokio::task::spawn_blocking(work).await.map_err(|panic| panic.to_string())?
+}
+
 impl ReadState for Bus {
     fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
         self.read(read)

@@ -6,7 +6,7 @@
 //! use std::sync::Arc;
 //! use strongroom_commands::{Bus, CommandError, Request};
 //! use strongroom_domain::{Actor, Command, Timestamp};
-//! use strongroom_store::MemoryLog;
+//! use strongroom_test_log::MemoryLog;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -47,6 +47,7 @@ pub mod deposits;
 #[path = "../../tests/src/founding.rs"]
 mod founding;
 mod jobs;
+mod lookup;
 pub mod moves;
 pub mod prices;
 pub mod proof;

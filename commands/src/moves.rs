@@ -8,7 +8,8 @@
 //! rotation cost together.
 
 use crate::{
-    Bus, ChainNodes, CommandError, Request,
+    Bus, ChainNodes, CommandError,
+    lookup::{self, holding},
     transfer::estimate,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
@@ -17,8 +18,8 @@ use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use strongroom_chains::{Estimate, Quote, family, key_address};
 use strongroom_domain::{
-    Actor, Address, AddressPath, Amount, Asset, Branch, Budget, Command, Intent, MoveLimits,
-    Network, Refusal, Rule, State, Stream, Timestamp, Tokens, TransferId, WalletId,
+    Address, AddressPath, Amount, Asset, Branch, Budget, Command, Intent, MoveLimits, Network,
+    Refusal, Rule, State, Stream, Timestamp, Tokens, TransferId, WalletId,
     charter::Role,
     key::ActiveKey,
     transfer::{Move, MoveRequested, Transfer, TransferRequest},
@@ -81,8 +82,8 @@ impl Job for Moves {
     }
 
     fn dependency(&self, wallet: &WalletId) -> String {
-        let network = self.bus.read(|state| holding(state, *wallet).map(|holding| holding.network));
-        network.map_or_else(|_| String::new(), |network| network.to_string())
+        let network = self.bus.read(|state| state.network_of(*wallet));
+        network.map_or_else(String::new, |network| network.to_string())
     }
 
     async fn step(&self, wallet: &WalletId, memory: &mut Memory) -> Result<Next, StepError> {
@@ -121,7 +122,7 @@ impl Moves {
             memory.rejected.add(asset, at, reason, self.bus.now());
             return Ok(Next::Continue);
         }
-        match self.bus.execute(Request::new(command, Actor::Saga)).await {
+        match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
             // The cause is a freeze, a quarantined key, or too little money for the fees.
             Err(CommandError::Refused(refusal)) => {
@@ -181,14 +182,8 @@ enum Step {
     Execute(Box<Command>),
 }
 
-fn holding(state: &State, id: WalletId) -> Result<&Holding, Refusal> {
-    let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet");
-    state.wallets.get(&id).ok_or_else(unknown)?.holding()
-}
-
 fn key_of<'a>(state: &'a State, holding: &Holding) -> Result<&'a ActiveKey, Refusal> {
-    let unknown = || Refusal::new(Rule::KeyState, "there is no such key");
-    state.keys.get(&holding.key).ok_or_else(unknown)?.existing()
+    lookup::key(state, holding.key)?.existing()
 }
 
 /// Whether a wallet may have something to move: it was given up, has too many UTXOs, or has funds at clients'
@@ -468,35 +463,55 @@ fn derive_address(
 fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Result<Step, Refusal> {
     let StepInput { state, wallet, holding: from, .. } = *input;
     let Load { asset, coins, amount, fee_cap, gas_for, .. } = load;
-    // A change address belongs to no account, so what arrives there is nobody's deposit.
-    let change = family(from.network).ok().and_then(strongroom_chains::Family::change_path);
-    let own_path = change.unwrap_or(AddressPath::OWN);
     let (transfer, to, path) = match gas_for {
         Some(GasReceiver { address, deposit }) => {
             (TransferId::for_gas(deposit, state.time), wallet, address)
         }
-        None => (input.transfer, limits.to, own_path),
+        None => (input.transfer, limits.to, own_path(from.network)),
     };
     let Some((destination, _)) = holding(state, to)?.address_at(path) else {
         return derive_address(state, from, to, path);
     };
-    let destination: Address = destination.clone();
+    let includes_fee = asset.is_native() && gas_for.is_none();
     let intent = Intent {
         transfer,
+        includes_fee,
+        fee_cap,
+        ..own_intent(input, limits, asset, amount, destination)
+    };
+    let internal = Move { from: load.from, to, rotation: limits.rotation, utxos: coins };
+    let requested = MoveRequested { intent, internal };
+    Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
+}
+
+/// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
+/// nobody's deposit.
+fn own_path(network: Network) -> AddressPath {
+    let change = family(network).ok().and_then(strongroom_chains::Family::change_path);
+    change.unwrap_or(AddressPath::OWN)
+}
+
+/// A payment out of the wallet to an address of ours. The account for upkeep pays its fee.
+fn own_intent(
+    input: &StepInput<'_>,
+    limits: &MoveLimits,
+    asset: Asset,
+    amount: Amount,
+    destination: &Address,
+) -> Intent {
+    Intent {
+        transfer: input.transfer,
         account: limits.account,
-        wallet,
+        wallet: input.wallet,
         network: asset.network(),
         asset,
         amount,
-        includes_fee: asset.is_native() && gas_for.is_none(),
-        destination,
+        includes_fee: false,
+        destination: destination.clone(),
         request: None,
         to_contract: false,
         reference: None,
         fees_from: limits.account,
-        fee_cap,
-    };
-    let internal = Move { from: load.from, to, rotation: limits.rotation, coins };
-    let requested = MoveRequested { intent, internal };
-    Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
+        fee_cap: limits.cap,
+    }
 }

@@ -2,11 +2,11 @@
 //! rules about the value of transfers. The ledger verifies the signatures.
 
 use crate::{
-    Bus, CommandError, Request,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    Bus, CommandError,
+    worker::{Job, Next, StepError, Wait},
 };
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
-use strongroom_domain::{Actor, Asset, Command, Timestamp, charter::Role, price::Quoted};
+use strongroom_domain::{Asset, Command, Timestamp, charter::Role, price::Quoted};
 use strongroom_store::BoxFuture;
 
 #[cfg(test)]
@@ -38,10 +38,6 @@ impl Job for Prices {
         vec!["source"]
     }
 
-    fn woken_by(&self, _: Wakeup) -> Vec<&'static str> {
-        vec![]
-    }
-
     async fn step(&self, _: &&'static str, refused: &mut Refused) -> Result<Next, StepError> {
         for quoted in self.source.read().await.map_err(StepError::Unavailable)? {
             let asset = quoted.asset;
@@ -51,7 +47,7 @@ impl Job for Prices {
             if latest.is_some_and(|latest| at <= latest) {
                 continue;
             }
-            match self.bus.execute(Request::new(Command::QuotePrice(quoted), Actor::Saga)).await {
+            match self.bus.record(Command::QuotePrice(quoted)).await {
                 Ok(_) => drop(refused.remove(&asset)),
                 Err(CommandError::Refused(refusal)) => {
                     refused.insert(asset, (at, refusal.to_string()));

@@ -4,8 +4,8 @@
 //! sign. Finally a person seals the epoch, which puts the totals into the log.
 
 use crate::{
-    Request,
     clearances::OBSERVERS_ALARM_DELAY,
+    jobs::blocking,
     proof::{Proofs, Stop, wait},
     reconciliation::{self, Compared, LastComparison},
     worker::{Job, Next, StepError, Wait, Wakeup, after},
@@ -17,7 +17,7 @@ use std::{
 };
 use strongroom_chains::Sender;
 use strongroom_domain::{
-    Actor, AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
+    AddressPath, Asset, Command, Network, Position, State, Stream, Timestamp, WalletId,
     charter::Role,
     missing_observers,
     observation::ChainFact,
@@ -28,10 +28,7 @@ use strongroom_domain::{
 use strongroom_ledger::reserves::{EpochFacts, TreeError};
 use strongroom_node_clients::COPY_BATCH;
 use strongroom_store::tree_head;
-use tokio::{
-    sync::mpsc,
-    task::{spawn_blocking, yield_now},
-};
+use tokio::{sync::mpsc, task::yield_now};
 
 /// The job's only item: the current epoch, whichever that is.
 pub const ITEM: &str = "epoch";
@@ -180,7 +177,7 @@ impl Job for Epochs {
 
 impl Epochs {
     async fn record(&self, command: Command) -> Result<Next, StepError> {
-        self.proofs.bus.execute(Request::new(command, Actor::Saga)).await?;
+        self.proofs.bus.record(command).await?;
         Ok(Next::Continue)
     }
 
@@ -216,16 +213,8 @@ impl Epochs {
             return Ok(Next::Continue);
         };
         let secret = (self.secret)(epoch).map_err(StepError::Failed)?;
-        let built = spawn_blocking(move || trees(&claims, &facts, &secret)).await;
-        let trees = match built {
-            Ok(Ok(trees)) => trees,
-            Ok(Err(error)) => return Err(StepError::Failed(error.to_string())),
-            Err(_panic) => {
-                return Err(StepError::Failed(
-                    "the task that builds the trees panicked".to_owned(),
-                ));
-            }
-        };
+        let build = move || trees(&claims, &facts, &secret).map_err(|error| error.to_string());
+        let trees = blocking(build).await.map_err(StepError::Failed)?;
         self.record(Command::CommitReserves(Committed { epoch, trees })).await
     }
 

@@ -116,7 +116,7 @@ COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of a
 
 CREATE VIEW movements AS
 SELECT CASE WHEN t.client IS NULL THEN 'internal' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
-  coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.transaction_id AS transaction,
+  coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
   (SELECT count(*) FROM reports.answers r WHERE r.proposal = t.proposal AND r.answer = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
   (SELECT string_agg(n.checked || ' ' || n.answer, ', ' ORDER BY n.checked) FROM (
@@ -157,9 +157,9 @@ COMMENT ON COLUMN segregation.holds_for IS 'change: what is left of the wallet''
 COMMENT ON COLUMN segregation.first_used_at IS 'When the first deposit arrived. Empty: none has.';
 
 CREATE VIEW reconciliation AS
-SELECT d.found_at::date AS day, d.what #>> '{balance,asset}' AS asset, (d.what #>> '{balance,wallet}')::uuid AS wallet,
-  (d.what #>> '{balance,ledger}')::numeric AS ledger, (d.what #>> '{balance,chain}')::numeric AS chain,
-  (d.what #>> '{balance,chain}')::numeric - (d.what #>> '{balance,ledger}')::numeric AS difference,
+SELECT d.found_at::date AS day, d.kind #>> '{balance,asset}' AS asset, (d.kind #>> '{balance,wallet}')::uuid AS wallet,
+  (d.kind #>> '{balance,ledger}')::numeric AS ledger, (d.kind #>> '{balance,chain}')::numeric AS chain,
+  (d.kind #>> '{balance,chain}')::numeric - (d.kind #>> '{balance,ledger}')::numeric AS difference,
   d.about, coalesce(d.resolved_at, m.log_time) - d.found_at AS age, d.owner, d.resolved_at AS closed_at,
   d.resolved_by AS closed_by, d.proposal, d.reason, d.entry, m.log_size, m.log_root
 FROM reports.differences d CROSS JOIN log.moment m;

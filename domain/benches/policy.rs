@@ -44,11 +44,11 @@ fn label(text: &str) -> Label {
 
 /// Rules of four kinds in turn. The first is a limit over a day.
 fn policy(rules: usize) -> Policy {
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX >> 1) };
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(u128::MAX >> 1) };
     let demand = |n: usize| match n % 4 {
-        0 => Demand::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, most }),
+        0 => Demand::Velocity(Velocity { window_s: WINDOW_S, per: LimitPer::All, max }),
         1 => Demand::Permit,
-        2 => Demand::FeeCap(FeeCap { asset: LTC, most: Amount::new(10) }),
+        2 => Demand::FeeCap(FeeCap { asset: LTC, max: Amount::new(10) }),
         _ => Demand::Approvals(Approvals {
             require: vec![Requirement { approvals: 2, group: label("desk") }],
         }),
@@ -174,8 +174,8 @@ impl World {
 }
 
 fn past() -> impl Iterator<Item = u64> {
-    let most = std::env::var("STRONGROOM_BENCH_PAST").ok().map(|most| most.parse().unwrap());
-    PAST.into_iter().filter(move |past| most.is_none_or(|most: u64| *past <= most))
+    let max = std::env::var("STRONGROOM_BENCH_PAST").ok().map(|max| max.parse().unwrap());
+    PAST.into_iter().filter(move |past| max.is_none_or(|max: u64| *past <= max))
 }
 
 fn asking(c: &mut Criterion) {

@@ -10,7 +10,7 @@ pub enum Actor {
     /// A person or machine that called the API.
     Person(PersonId),
     /// The server's background worker.
-    Saga,
+    Worker,
     /// The server's watcher of deposits.
     Watcher,
     /// A signer, whose answer the server recorded.
@@ -22,7 +22,7 @@ impl fmt::Display for Actor {
         match self {
             Self::Founders => f.write_str("founders"),
             Self::Person(id) => write!(f, "person:{id}"),
-            Self::Saga => f.write_str("saga"),
+            Self::Worker => f.write_str("worker"),
             Self::Watcher => f.write_str("watcher"),
             Self::Signer(id) => write!(f, "signer:{id}"),
         }

@@ -2,14 +2,13 @@
 //! commands by its own events alone. The functions in `decision` compare it with others.
 
 use crate::{Refusal, Timestamp};
-use std::{borrow::Cow, collections::BTreeMap};
 
 /// Decides about commands from the events of one stream of the log.
 pub trait Aggregate: Default + Clone {
     /// The first part of the stream's name.
     const KIND: &'static str;
     type Command;
-    type Event: Clone;
+    type Event: Clone + Into<crate::Event>;
 
     /// Returns the events that follow from `command`, or the rule that forbids it. Changes nothing.
     fn decide(&self, command: Self::Command) -> Result<Vec<Self::Event>, Refusal>;
@@ -17,15 +16,6 @@ pub trait Aggregate: Default + Clone {
     /// Applies an event of an entry with this date. Fails only on a history that `decide` could not
     /// have produced, which means that the log is damaged.
     fn evolve(&mut self, event: &Self::Event, time: Timestamp) -> Result<(), Corrupt>;
-}
-
-/// Returns the aggregate with this id, or a new one. Borrows it, because a wallet can have
-/// thousands of coins.
-pub(crate) fn existing_or_new<'a, K: Ord, A: Aggregate>(
-    aggregates: &'a BTreeMap<K, A>,
-    id: &K,
-) -> Cow<'a, A> {
-    aggregates.get(id).map_or_else(|| Cow::Owned(A::default()), Cow::Borrowed)
 }
 
 /// The log contains an event that can't have happened. The program must stop and alert an operator.

@@ -1,5 +1,6 @@
 //! Amounts of an asset, with checked arithmetic and without floats.
 
+use crate::{TextError, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -10,15 +11,17 @@ use std::{fmt, str::FromStr};
 #[serde(into = "String", try_from = "String")]
 pub struct Amount(u128);
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "`{0}` is not an amount: expected whole base units as a decimal string without sign, leading \
-     zeros or separators"
-)]
-pub struct AmountError(String);
+/// How [`Amount::from_json_number`] treats a fraction of a base unit.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Rounding {
+    Refuse,
+    Up,
+    Down,
+}
 
 impl Amount {
     pub const ZERO: Self = Self(0);
+    pub(crate) const MAX: Self = Self(u128::MAX);
 
     pub const fn new(units: u128) -> Self {
         Self(units)
@@ -42,6 +45,40 @@ impl Amount {
     #[must_use]
     pub fn checked_sub(self, other: Self) -> Option<Self> {
         self.0.checked_sub(other.0).map(Self)
+    }
+
+    /// Returns the largest amount on overflow, which is above every limit.
+    pub(crate) const fn saturating_add(self, other: Self) -> Self {
+        Self(self.0.saturating_add(other.0))
+    }
+
+    pub(crate) const fn saturating_sub(self, other: Self) -> Self {
+        Self(self.0.saturating_sub(other.0))
+    }
+
+    /// Reads an amount in the asset's main unit as other programs write it, such as `0.00001` or `1e-05`. Works on
+    /// the digits, because a float would lose some. `None` if it is negative, too large, or not a number.
+    pub fn from_json_number(number: &str, decimals: u8, rounding: Rounding) -> Option<Self> {
+        let (mantissa, exponent) = number.split_once(['e', 'E']).unwrap_or((number, "0"));
+        let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, "0"));
+        let is_digits =
+            |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_digit());
+        if !is_digits(whole) || !is_digits(fraction) {
+            return None;
+        }
+        // In base units, the decimal point stands after so many digits. The exponent's type limits the padding.
+        let shift = isize::from(exponent.parse::<i16>().ok()?).checked_add(decimals.into())?;
+        let point = whole.len().saturating_add_signed(shift);
+        let mut digits = format!("{whole}{fraction}");
+        digits.push_str(&"0".repeat(point.saturating_sub(digits.len())));
+        let (units, rest) = digits.split_at_checked(point)?;
+        let units = Self(format!("0{units}").parse().ok()?);
+        let is_exact = rest.bytes().all(|digit| digit == b'0');
+        match rounding {
+            Rounding::Refuse if !is_exact => None,
+            Rounding::Up if !is_exact => units.checked_add(Self(1)),
+            Rounding::Refuse | Rounding::Up | Rounding::Down => Some(units),
+        }
     }
 
     /// Writes the amount in the asset's main unit, with all decimal places. For example, 50000000 satoshi
@@ -70,28 +107,21 @@ impl fmt::Debug for Amount {
 }
 
 impl FromStr for Amount {
-    type Err = AmountError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, AmountError> {
-        let units: u128 = text.parse().map_err(|_| AmountError(text.to_owned()))?;
+    fn from_str(text: &str) -> Result<Self, TextError> {
         // "+5" and "007" parse too, but would give one event two hashes.
-        if units.to_string() == text { Ok(Self(units)) } else { Err(AmountError(text.to_owned())) }
+        let units = text.parse::<u128>().ok().filter(|units| units.to_string() == text);
+        units.map(Self).ok_or_else(|| {
+            TextError(format!(
+                "`{text}` is not an amount: expected whole base units as a decimal string without sign, leading \
+                 zeros or separators"
+            ))
+        })
     }
 }
 
-impl TryFrom<String> for Amount {
-    type Error = AmountError;
-
-    fn try_from(text: String) -> Result<Self, AmountError> {
-        text.parse()
-    }
-}
-
-impl From<Amount> for String {
-    fn from(amount: Amount) -> Self {
-        amount.to_string()
-    }
-}
+as_text!(Amount);
 
 #[cfg(test)]
 mod tests {
@@ -100,7 +130,8 @@ mod tests {
     #[test]
     fn an_amount_has_one_spelling() {
         for wrong in ["", "+5", "007", "-1", "1.0", "1e3", " 1", "1_000"] {
-            assert_eq!(wrong.parse::<Amount>(), Err(AmountError(wrong.to_owned())));
+            let message = wrong.parse::<Amount>().unwrap_err().to_string();
+            assert!(message.starts_with(&format!("`{wrong}` is not an amount")), "{message}");
         }
         assert_eq!("0".parse(), Ok(Amount::ZERO));
         assert_eq!(u128::MAX.to_string().parse(), Ok(Amount(u128::MAX)));

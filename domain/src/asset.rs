@@ -2,7 +2,7 @@
 //! (NFTs) that the policy admits. An asset's name contains no contract, because people read it.
 //! Only the policy says which contract is meant.
 
-use crate::{Address, Amount, Network, item::Item};
+use crate::{Address, Amount, Network, TextError, item::Item, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -23,13 +23,6 @@ pub struct Asset {
 
 /// Amounts by asset. A missing entry means zero.
 pub type Sums = BTreeMap<Asset, Amount>;
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "no asset is called `{0}`: expected `<network>/<symbol>`, for example `litecoin-regtest/ltc`, \
-     or `<network>/<symbol>#<number>` for an item of a collection"
-)]
-pub struct AssetError(String);
 
 /// The names of reports' counters contain those of assets, and have at most 40 characters. So symbols are short.
 const MAX_SYMBOL_CHARS: usize = 12;
@@ -114,10 +107,15 @@ impl fmt::Display for Asset {
 }
 
 impl FromStr for Asset {
-    type Err = AssetError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, AssetError> {
-        let refuse = || AssetError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!(
+                "no asset is called `{text}`: expected `<network>/<symbol>`, for example `litecoin-regtest/ltc`, \
+                 or `<network>/<symbol>#<number>` for an item of a collection"
+            ))
+        };
         let (name, item) = match text.split_once('#') {
             None => (text, None),
             Some((name, number)) => (name, Some(Item::read(number).ok_or_else(refuse)?)),
@@ -133,19 +131,7 @@ impl FromStr for Asset {
     }
 }
 
-impl TryFrom<String> for Asset {
-    type Error = AssetError;
-
-    fn try_from(text: String) -> Result<Self, AssetError> {
-        text.parse()
-    }
-}
-
-impl From<Asset> for String {
-    fn from(asset: Asset) -> Self {
-        asset.to_string()
-    }
-}
+as_text!(Asset);
 
 /// Identifies a token on its network: the last part of its CAIP-19 id, for example
 /// `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`.
@@ -155,13 +141,6 @@ pub struct TokenId {
     standard: String,
     contract: Address,
 }
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "`{0}` identifies no token: expected `<standard>:<contract>`, for example \
-     `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`"
-)]
-pub struct TokenIdError(String);
 
 impl TokenId {
     /// The standard that the token's contract follows, for example `erc20`.
@@ -192,10 +171,15 @@ impl fmt::Display for TokenId {
 }
 
 impl FromStr for TokenId {
-    type Err = TokenIdError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, TokenIdError> {
-        let refuse = || TokenIdError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!(
+                "`{text}` identifies no token: expected `<standard>:<contract>`, for example \
+                 `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`"
+            ))
+        };
         let (standard, contract) = text.split_once(':').ok_or_else(refuse)?;
         let is_plain = |byte: u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         if !(3..=8).contains(&standard.len()) || !standard.bytes().all(is_plain) {
@@ -206,19 +190,7 @@ impl FromStr for TokenId {
     }
 }
 
-impl TryFrom<String> for TokenId {
-    type Error = TokenIdError;
-
-    fn try_from(text: String) -> Result<Self, TokenIdError> {
-        text.parse()
-    }
-}
-
-impl From<TokenId> for String {
-    fn from(id: TokenId) -> Self {
-        id.to_string()
-    }
-}
+as_text!(TokenId);
 
 /// A token or a collection that a quorum has admitted.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -231,7 +203,7 @@ pub struct Token {
     pub decimals: u8,
     /// The smallest amount that is swept out of a rotated wallet, in base units. It must be worth
     /// the fee. For a collection, the least number of the same item.
-    pub least_sweep: Amount,
+    pub min_sweep: Amount,
     /// Whether payments in this token are refused. Sweeps leave it behind, but deposits are still
     /// credited.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
@@ -247,7 +219,7 @@ impl Token {
     /// Whether a sweep moves this amount. Closed tokens stay, because their contract may refuse to
     /// move them.
     pub fn is_swept(&self, amount: Amount) -> bool {
-        !self.closed && amount >= self.least_sweep
+        !self.closed && amount >= self.min_sweep
     }
 }
 
@@ -357,7 +329,7 @@ mod tests {
             assert!(wrong.parse::<Asset>().is_err(), "{wrong}");
         }
         let id: TokenId = "erc721:0xBC4CA0EdA7647A8aB7C2061c2E118A18a936f13D".parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([(bayc, token)].into());
         assert!(tokens.get(ape).is_some() && tokens.get(bayc).is_none());
         let single = Amount::new(1);
@@ -365,7 +337,7 @@ mod tests {
         assert_eq!(tokens.quantity(single, bayc), "1 BAYC");
         let usdc: Asset = "polygon/usdc".parse().unwrap();
         let id = USDC.parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: single, closed: false };
+        let token = Token { id, decimals: 6, min_sweep: single, closed: false };
         let tokens = Tokens([(usdc, token)].into());
         assert!(tokens.get("polygon/usdc#1".parse().unwrap()).is_none(), "it has no items");
     }
@@ -384,7 +356,7 @@ mod tests {
         let asset: Asset = "polygon/usdc".parse().unwrap();
         let amount = Amount::new(2_500_000);
         let id = USDC.parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([(asset, token)].into());
         assert_eq!(tokens.quantity(amount, asset), "2.500000 USDC (2500000 base units)");
         let unknown = Tokens::default().quantity(amount, asset);

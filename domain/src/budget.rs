@@ -31,6 +31,8 @@ struct Move {
     /// Cost of the most expensive attempt, because they exclude each other, or of all attempts if each can
     /// cost its fee. Only this counts once the move is over.
     cost: Amount,
+    /// A reorganisation has undone it, after it had given back what it didn't need.
+    is_reopened: bool,
 }
 
 /// A day in microseconds, as timestamps count.
@@ -46,12 +48,12 @@ impl Budget {
 
     /// What all moves were authorised to cost. The largest amount on overflow.
     pub fn authorised(&self) -> Amount {
-        self.under_way.values().fold(self.over, |sum, planned| add(sum, planned.most))
+        self.under_way.values().fold(self.over, |sum, planned| sum.saturating_add(planned.most))
     }
 
     /// What is left of a total that a quorum approved.
     pub fn left(&self, total: Amount) -> Amount {
-        total.checked_sub(self.authorised()).unwrap_or(Amount::ZERO)
+        total.saturating_sub(self.authorised())
     }
 
     /// Refuses a move that may cost more than is left of the approved `total`.
@@ -64,33 +66,48 @@ impl Budget {
             "the move may cost {most}, but only {left} is left of the approved total of {total}: \
              ask a quorum for a higher total"
         );
-        Err(Refusal::new(Rule::Budget, reason))
+        Rule::Budget.refuse(reason)
     }
 
     /// Counts a new move, with the most that it may cost.
     pub(crate) fn begin(&mut self, id: TransferId, most: Amount) {
-        self.under_way.insert(id, Move { most, cost: Amount::ZERO });
+        self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: false });
+    }
+
+    /// Counts a move again that a reorganisation has undone. That can't be refused, so it can exceed the total.
+    pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
+        self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: true });
+    }
+
+    /// Refuses to cancel a reopened move while the total is exceeded. Otherwise a server could call many cheap moves
+    /// confirmed, call them reorganised, and cancel each at its cap once people have given it up.
+    pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
+        let is_reopened = self.under_way.get(&id).is_some_and(|planned| planned.is_reopened);
+        if is_reopened && self.authorised() > total {
+            return Rule::Budget.refuse(format!(
+                "after a reorganisation, moves may cost {}, which is more than the approved total of \
+                 {total}: wait until others are over, or ask a quorum for a higher total",
+                self.authorised()
+            ));
+        }
+        Ok(())
     }
 
     /// Notes what an attempt of the move was authorised to cost.
     pub(crate) fn attempt(&mut self, id: TransferId, cost: Amount, funds: FundsModel) {
         if let Some(planned) = self.under_way.get_mut(&id) {
             let adds_up = funds.charges_each_attempt();
-            planned.cost = if adds_up { add(planned.cost, cost) } else { planned.cost.max(cost) };
+            planned.cost =
+                if adds_up { planned.cost.saturating_add(cost) } else { planned.cost.max(cost) };
         }
     }
 
     /// From now on the move counts with the cost of its attempts.
     pub(crate) fn end(&mut self, id: TransferId) {
         if let Some(planned) = self.under_way.remove(&id) {
-            self.over = add(self.over, planned.cost);
+            self.over = self.over.saturating_add(planned.cost);
         }
     }
-}
-
-/// Returns the largest amount on overflow, so that nothing is left of any total.
-fn add(sum: Amount, cost: Amount) -> Amount {
-    sum.checked_add(cost).unwrap_or(Amount::new(u128::MAX))
 }
 
 #[cfg(test)]

@@ -1,17 +1,15 @@
 //! Public bytes, which events and messages write as lower-case hex.
 
+use crate::{TextError, text::as_text};
 use base16ct::lower;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize, Serializer};
 use std::{fmt, str::FromStr};
 
 /// Public bytes, such as a key, a signature or a transaction. Never a secret, because this type can
 /// be printed.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Deserialize)]
+#[serde(try_from = "String")]
 pub struct Bytes(pub Vec<u8>);
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not lower-case hex with an even number of digits")]
-pub struct BytesError;
 
 impl Bytes {
     pub fn as_slice(&self) -> &[u8] {
@@ -43,37 +41,21 @@ impl fmt::Debug for Bytes {
 }
 
 impl FromStr for Bytes {
-    type Err = BytesError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, BytesError> {
-        lower::decode_vec(text).map(Self).map_err(|_| BytesError)
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        lower::decode_vec(text)
+            .map(Self)
+            .map_err(|_| TextError("not lower-case hex with an even number of digits".to_owned()))
     }
 }
+
+as_text!(Bytes);
 
 /// Written by hand to avoid a copy, because messages of threshold ECDSA are long.
 impl Serialize for Bytes {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         serializer.serialize_str(&lower::encode_string(&self.0))
-    }
-}
-
-impl<'de> Deserialize<'de> for Bytes {
-    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_str(Text)
-    }
-}
-
-struct Text;
-
-impl de::Visitor<'_> for Text {
-    type Value = Bytes;
-
-    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("lower-case hex with an even number of digits")
-    }
-
-    fn visit_str<E: de::Error>(self, text: &str) -> Result<Bytes, E> {
-        text.parse().map_err(E::custom)
     }
 }
 

@@ -111,18 +111,17 @@ impl Cancellations {
         if !new.returned.is_zero() {
             self.0.entry(new.account).or_default();
         }
-        let add = |sum: Amount, more| sum.checked_add(more).unwrap_or(Amount::new(u128::MAX));
         self.0.retain(|account, returned_by| {
             let mut amount = Amount::ZERO;
             returned_by.retain(|transaction, before| {
                 let is_spent = new.spent.contains(transaction.as_str());
                 if is_spent {
-                    amount = add(amount, before.amount);
+                    amount = amount.saturating_add(before.amount);
                 }
                 !is_spent
             });
             if *account == new.account {
-                let left = add(amount, new.undone).checked_sub(new.paid);
+                let left = amount.saturating_add(new.undone).checked_sub(new.paid);
                 // An amount up to the fee cap isn't worth a payment of its own, so it needn't be paid again.
                 let left = left.filter(|left| *left > new.fee_cap);
                 // If two payments were cancelled one after the other, at most one took effect. So the
@@ -148,8 +147,8 @@ impl Cancellations {
 /// accounts needn't pay from it.
 fn to_spend_first(state: &State, account: AccountId) -> Vec<Returned> {
     let is_retired = |wallet: WalletId| {
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
-        let key = holding.and_then(|holding| state.keys.get(&holding.key)?.existing().ok());
+        let holding = state.holding(wallet).ok();
+        let key = holding.and_then(|holding| state.key(holding.key).existing().ok());
         key.is_some_and(|key| key.retired)
     };
     let outputs = state.cancellations.0.get(&account).into_iter().flat_map(BTreeMap::values);
@@ -165,7 +164,7 @@ pub(crate) fn check_wallet(state: &State, intent: &Intent) -> Result<(), Refusal
     };
     let reason =
         format!("a payment from wallet {other} was cancelled: pay the same amount from it first");
-    Err(Refusal::new(Rule::Cancellation, reason))
+    Rule::Cancellation.refuse(reason)
 }
 
 /// Refuses a payment's first attempt unless it spends the outputs of the cancellations whose money
@@ -186,7 +185,7 @@ pub(crate) fn check_coins(
         "an earlier payment of this account was cancelled: spend an output of {id}, so that this \
          one is invalid if the cancellation never took effect"
     );
-    Err(Refusal::new(Rule::Cancellation, reason))
+    Rule::Cancellation.refuse(reason)
 }
 
 /// Refuses to book money away that came back from a cancellation. The account that gets it wouldn't have to spend the
@@ -197,7 +196,7 @@ pub(crate) fn check_booking(
     amount: Amount,
 ) -> Result<(), Refusal> {
     // Held money doesn't count, because its payment may have been signed with other outputs before the cancellation.
-    let available = decision::custody::account(state, account)?.claim()?.available();
+    let available = state.claim(account)?.available();
     let outputs = to_spend_first(state, account);
     let subtract = |rest: Amount, returned: &Returned| rest.checked_sub(returned.amount);
     let bookable = outputs.iter().try_fold(available, subtract).unwrap_or_default();
@@ -207,5 +206,5 @@ pub(crate) fn check_booking(
     let reason = format!(
         "only {bookable} can be booked, because the rest came back from a cancelled payment: pay that out first"
     );
-    Err(Refusal::new(Rule::Cancellation, reason))
+    Rule::Cancellation.refuse(reason)
 }

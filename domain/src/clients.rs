@@ -1,4 +1,4 @@
-//! Clients' standing: who may be paid out, and which limits of the policy apply. The reasons are records of the
+//! Clients' status: who may be paid out, and which limits of the policy apply. The reasons are records of the
 //! compliance server.
 
 use crate::{
@@ -9,9 +9,16 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 events! {
-    ClientEvent {
-        /// A client has another standing.
-        ClientStatusSet = "client.standing-set";
+    ClientEvent:
+
+    /// A client has another status.
+    pub struct ClientStatusSet = "client.status-set" {
+        pub client: ClientId,
+        pub status: ClientStatus,
+        /// Commitment to the evidence, which only the compliance server has.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub record: Option<Digest>,
+        pub author: Author,
     }
 }
 
@@ -35,18 +42,7 @@ pub enum ClientStatus {
     },
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ClientStatusSet {
-    pub client: ClientId,
-    pub standing: ClientStatus,
-    /// Commitment to the evidence, which only the compliance server has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub record: Option<Digest>,
-    pub author: Author,
-}
-
-/// Who set a standing.
+/// Who set a status.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Author {
@@ -58,7 +54,7 @@ pub enum Author {
     Server(Signed),
 }
 
-/// Every client with a standing. All others have only applied.
+/// Every client with a status. All others have only applied.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Clients {
     known: BTreeMap<ClientId, ClientStatus>,
@@ -67,10 +63,6 @@ pub struct Clients {
     /// The others by the date of their end.
     closed: BTreeMap<Timestamp, BTreeSet<ClientId>>,
 }
-
-/// Records a standing. The caller has checked who set it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Command(pub ClientStatusSet);
 
 impl ClientStatus {
     pub const fn class(&self) -> Option<&Label> {
@@ -90,12 +82,12 @@ impl ClientStatus {
 
 impl Clients {
     /// Returns `None` if the client has only applied.
-    pub fn standing(&self, client: ClientId) -> Option<&ClientStatus> {
+    pub fn status(&self, client: ClientId) -> Option<&ClientStatus> {
         self.known.get(&client)
     }
 
     pub fn class(&self, client: ClientId) -> Option<&Label> {
-        self.standing(client)?.class()
+        self.status(client)?.class()
     }
 
     /// How many active clients must be reviewed by then.
@@ -117,19 +109,19 @@ impl Clients {
         clients.filter(move |(client, since)| Some((*since, *client)) > last)
     }
 
-    /// Returns the index of clients with such a standing, and this standing's date in it.
+    /// Returns the index of clients with such a status, and this status's date in it.
     fn index_and_date(
         &mut self,
-        standing: &ClientStatus,
+        status: &ClientStatus,
     ) -> (&mut BTreeMap<Timestamp, BTreeSet<ClientId>>, Timestamp) {
-        match standing {
+        match status {
             ClientStatus::Active { review_by, .. } => (&mut self.reviews, *review_by),
             ClientStatus::Closed { since } => (&mut self.closed, *since),
         }
     }
 
-    fn set(&mut self, client: ClientId, standing: &ClientStatus) {
-        if let Some(before) = self.known.insert(client, standing.clone()) {
+    fn set(&mut self, client: ClientId, status: &ClientStatus) {
+        if let Some(before) = self.known.insert(client, status.clone()) {
             let (index, date) = self.index_and_date(&before);
             if let Some(clients) = index.get_mut(&date) {
                 clients.remove(&client);
@@ -138,19 +130,20 @@ impl Clients {
                 }
             }
         }
-        let (index, date) = self.index_and_date(standing);
+        let (index, date) = self.index_and_date(status);
         index.entry(date).or_default().insert(client);
     }
 }
 
 impl Aggregate for Clients {
     const KIND: &'static str = "clients";
-    type Command = Command;
+    /// Records a status. The caller has checked who set it.
+    type Command = ClientStatusSet;
     type Event = ClientEvent;
 
-    fn decide(&self, Command(set): Command) -> Result<Vec<ClientEvent>, Refusal> {
+    fn decide(&self, set: ClientStatusSet) -> Result<Vec<ClientEvent>, Refusal> {
         // The compliance server repeats what it doesn't know to be in the log.
-        let is_known = self.standing(set.client) == Some(&set.standing);
+        let is_known = self.status(set.client) == Some(&set.status);
         Ok(if is_known { Vec::new() } else { vec![set.into()] })
     }
 
@@ -159,7 +152,7 @@ impl Aggregate for Clients {
         ClientEvent::ClientStatusSet(set): &ClientEvent,
         _: Timestamp,
     ) -> Result<(), Corrupt> {
-        self.set(set.client, &set.standing);
+        self.set(set.client, &set.status);
         Ok(())
     }
 }

@@ -136,13 +136,13 @@ fn check(may_be_forgotten: bool, date: Timestamp, now: Timestamp) -> Result<(), 
         let reason = format!(
             "the id is of {date}, and ids of that time are forgotten: use a new one. An order of that day may have been carried out, so look for its reference before you order it again"
         );
-        return Err(Refusal::new(Rule::IdDate, reason));
+        return Rule::IdDate.refuse(reason);
     }
     if date > now.plus_seconds(MAX_AHEAD_S) {
         let reason = format!(
             "the id is of {date}, which is in the future: use a UUID of version 7, or an order of today"
         );
-        return Err(Refusal::new(Rule::IdDate, reason));
+        return Rule::IdDate.refuse(reason);
     }
     Ok(())
 }

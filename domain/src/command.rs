@@ -257,7 +257,7 @@ pub enum Command {
     AnswerCheck(clearance::Answered),
     /// Records what the compliance server read of a sanctions list.
     ReadList(lists::ListRead),
-    /// Gives a client another standing without a quorum.
+    /// Gives a client another status without a quorum.
     SetClientStatus(clients::ClientStatusSet),
     /// Records what the compliance server did with personal data.
     RecordSubject(subjects::Command),
@@ -299,7 +299,7 @@ pub enum Command {
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum Spends {
     /// UTXOs, on networks that have them.
-    Coins(Vec<OutPoint>),
+    Utxos(Vec<OutPoint>),
     /// Part of the balance, and this account nonce (Ethereum family and Starknet).
     AccountNonce(u64),
     /// Part of the balance, on networks with neither.

@@ -4,14 +4,18 @@
 
 use crate::{
     Aggregate, Corrupt, Digest, ProposalId, Refusal, Rule, Timestamp, event::events, policy::Label,
+    text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
 events! {
-    CounterpartyEvent {
-        /// Compliance officers admitted an institution, or reviewed it.
-        Admitted = "counterparty.admitted";
+    CounterpartyEvent:
+
+    /// Compliance officers admitted an institution, or reviewed it.
+    pub struct Admitted = "counterparty.admitted" {
+        pub counterparty: Counterparty,
+        pub proposal: ProposalId,
     }
 }
 
@@ -35,21 +39,13 @@ pub struct Counterparty {
     pub review_by: Timestamp,
 }
 
-/// The version of IVMS 101 that an institution reads. The data about payer and payee has this
-/// format.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-pub enum Ivms101Version {
-    #[serde(rename = "2020")]
-    Of2020,
-    #[serde(rename = "2023")]
-    Of2023,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Admitted {
-    pub counterparty: Counterparty,
-    pub proposal: ProposalId,
+named_enum! {
+    /// The version of IVMS 101 that an institution reads. The data about payer and payee has this
+    /// format.
+    pub enum Ivms101Version {
+        Of2020 = "2020",
+        Of2023 = "2023",
+    }
 }
 
 /// Every institution that was ever admitted.
@@ -61,19 +57,6 @@ pub struct Counterparties {
     by_key: BTreeMap<Digest, Label>,
     /// The LEI of the institution at each host.
     by_host: BTreeMap<Label, Label>,
-}
-
-/// Records an institution. Compliance officers agreed.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Command(pub Admitted);
-
-impl Ivms101Version {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Of2020 => "2020",
-            Self::Of2023 => "2023",
-        }
-    }
 }
 
 /// Whether the check digits of an LEI are right (ISO 7064, MOD 97-10).
@@ -95,19 +78,19 @@ pub fn is_country(text: &str) -> bool {
 
 impl Counterparty {
     fn check(&self) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(Rule::CounterpartyInvalid, reason));
         let is_allowed =
             |c: char| c.is_ascii_lowercase() || c.is_ascii_digit() || ".-:".contains(c);
         if !is_lei(&self.lei.to_string()) {
-            return refuse(
+            return Rule::CounterpartyInvalid.refuse(
                 "its LEI has 20 letters and digits, of which the last two are check digits",
             );
         }
         if !is_country(&self.country.to_string()) {
-            return refuse("its country has two capital letters, such as AT");
+            let reason = "its country has two capital letters, such as AT";
+            return Rule::CounterpartyInvalid.refuse(reason);
         }
         if !self.host.to_string().chars().all(is_allowed) {
-            return refuse(
+            return Rule::CounterpartyInvalid.refuse(
                 "its host has no scheme and no path: write travel.bank.example or travel.bank.example:8443",
             );
         }
@@ -122,7 +105,7 @@ impl Counterparties {
         let owners = [self.by_key.get(&new.tls_key), self.by_host.get(&new.host)];
         if owners.into_iter().flatten().any(|owner| *owner != new.lei) {
             let reason = "another institution has this TLS key or host";
-            return Err(Refusal::new(Rule::CounterpartyInvalid, reason));
+            return Rule::CounterpartyInvalid.refuse(reason);
         }
         Ok(())
     }
@@ -144,10 +127,11 @@ impl Counterparties {
 
 impl Aggregate for Counterparties {
     const KIND: &'static str = "counterparties";
-    type Command = Command;
+    /// Records an institution. Compliance officers agreed.
+    type Command = Admitted;
     type Event = CounterpartyEvent;
 
-    fn decide(&self, Command(admitted): Command) -> Result<Vec<CounterpartyEvent>, Refusal> {
+    fn decide(&self, admitted: Admitted) -> Result<Vec<CounterpartyEvent>, Refusal> {
         self.check(&admitted.counterparty)?;
         Ok(vec![admitted.into()])
     }

@@ -6,16 +6,19 @@ use crate::{
     price, proposal, reconciliation, reserves, signer, subjects, transfer, wallet,
 };
 
-/// Declares an aggregate's events. Each variant has a struct with its fields, and a stored type.
+/// Declares the enum of an aggregate's events, and a struct for each of them. The type under which the log stores an
+/// event follows the struct's name.
 macro_rules! events {
-    ($(#[$doc:meta])* $name:ident {
-        $($(#[$variant_doc:meta])* $variant:ident = $kind:literal;)*
-    }) => {
-        $(#[$doc])*
+    ($name:ident: $($(#[$doc:meta])* pub struct $variant:ident = $kind:literal $fields:tt)*) => {
+        $($(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, Debug, serde::Serialize, serde::Deserialize)]
+        #[serde(deny_unknown_fields)]
+        pub struct $variant $fields)*
+
         #[derive(Clone, PartialEq, Eq, Debug)]
         #[allow(clippy::large_enum_variant, reason = "few events are in memory at a time")]
         pub enum $name {
-            $($(#[$variant_doc])* $variant($variant),)*
+            $($(#[$doc])* $variant($variant),)*
         }
 
         impl $name {
@@ -48,6 +51,7 @@ macro_rules! events {
         })*
     };
 }
+
 pub(crate) use events;
 
 /// Declares [`Event`], which can be an event of any of these aggregates.

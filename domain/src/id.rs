@@ -6,17 +6,10 @@
 //! The ids of transfers and proposals begin with their date. Readers of the log forget old ones, and
 //! refuse a new id that isn't higher than those (`closed.rs`).
 
-use crate::Timestamp;
+use crate::{TextError, Timestamp, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{actual}` is not a {kind}: expected a lower-case hyphenated UUID")]
-pub struct IdError {
-    kind: &'static str,
-    actual: String,
-}
 
 macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {$(
@@ -32,29 +25,20 @@ macro_rules! ids {
         }
 
         impl FromStr for $name {
-            type Err = IdError;
+            type Err = TextError;
 
-            fn from_str(text: &str) -> Result<Self, IdError> {
-                let refuse = || IdError { kind: stringify!($name), actual: text.to_owned() };
+            fn from_str(text: &str) -> Result<Self, TextError> {
+                let kind = stringify!($name);
+                let refuse = || {
+                    TextError(format!("`{text}` is not a {kind}: expected a lower-case hyphenated UUID"))
+                };
                 let id = Uuid::try_parse(text).map_err(|_| refuse())?;
                 // Each id has only one spelling. Otherwise one event could have two hashes.
                 if id.as_hyphenated().to_string() == text { Ok(Self(id)) } else { Err(refuse()) }
             }
         }
 
-        impl TryFrom<String> for $name {
-            type Error = IdError;
-
-            fn try_from(text: String) -> Result<Self, IdError> {
-                text.parse()
-            }
-        }
-
-        impl From<$name> for String {
-            fn from(id: $name) -> Self {
-                id.to_string()
-            }
-        }
+        as_text!($name);
     )*};
 }
 

@@ -62,7 +62,7 @@ const MAX_REQUEST_BYTES: usize = 4_096;
 impl PaymentRequest {
     /// Refuses one that expires before anybody could approve it.
     pub(crate) fn check(&self, now: Timestamp) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::PaymentRequest, reason));
+        let refuse = |reason: String| Rule::PaymentRequest.refuse(reason);
         if self.text.len() > MAX_REQUEST_BYTES {
             return refuse(format!("an invoice can have at most {MAX_REQUEST_BYTES} characters"));
         }
@@ -98,7 +98,7 @@ impl Intent {
         }
         if !self.asset.is_native() {
             let reason = "the network takes no tokens, so its fee can't come out of the amount";
-            return Err(Refusal::new(Rule::AmountInvalid, reason));
+            return Rule::AmountInvalid.refuse(reason);
         }
         let left = self.amount.checked_sub(fee).filter(|left| !left.is_zero());
         left.ok_or_else(|| {

@@ -5,28 +5,24 @@
 //! opened, and must stay the same while people sign it.
 
 use crate::{
-    AccountId, Aggregate, ClientId, Corrupt, ProposalId, Refusal, Rule, SignerId, Timestamp,
-    WalletId, event::events, policy::Label,
+    AccountId, Aggregate, ClientId, Corrupt, ProposalId, Refusal, Rule, SignerId, TextError,
+    Timestamp, WalletId, event::events, policy::Label, text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr};
 
 events! {
-    LabelEvent {
-        /// Something has its first label, or another one.
-        LabelChanged = "label.changed";
-    }
-}
+    LabelEvent:
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct LabelChanged {
-    pub labelled: Labelled,
-    /// Never a person's name, because the log is never erased.
-    pub label: Label,
-    /// `None` if it needed no quorum.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proposal: Option<ProposalId>,
+    /// Something has its first label, or another one.
+    pub struct LabelChanged = "label.changed" {
+        pub labelled: Labelled,
+        /// Never a person's name, because the log is never erased.
+        pub label: Label,
+        /// `None` if it needed no quorum.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub proposal: Option<ProposalId>,
+    }
 }
 
 /// What can have a label. Its text is `wallet-<id>`, and so on.
@@ -38,12 +34,6 @@ pub enum Labelled {
     Client(ClientId),
     Account(AccountId),
 }
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "`{0}` can't have a label: expected `wallet-`, `signer-`, `client-` or `account-`, and an id"
-)]
-pub struct LabelledError(String);
 
 impl Labelled {
     pub const fn kind(self) -> &'static str {
@@ -81,10 +71,14 @@ impl fmt::Display for Labelled {
 }
 
 impl FromStr for Labelled {
-    type Err = LabelledError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, LabelledError> {
-        let refuse = || LabelledError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!(
+                "`{text}` can't have a label: expected `wallet-`, `signer-`, `client-` or `account-`, and an id"
+            ))
+        };
         let (kind, id) = text.split_once('-').ok_or_else(refuse)?;
         match kind {
             "wallet" => id.parse().map(Self::Wallet).map_err(|_| refuse()),
@@ -96,19 +90,7 @@ impl FromStr for Labelled {
     }
 }
 
-impl TryFrom<String> for Labelled {
-    type Error = LabelledError;
-
-    fn try_from(text: String) -> Result<Self, LabelledError> {
-        text.parse()
-    }
-}
-
-impl From<Labelled> for String {
-    fn from(labelled: Labelled) -> Self {
-        labelled.to_string()
-    }
-}
+as_text!(Labelled);
 
 /// All present and former labels.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -151,7 +133,6 @@ impl Aggregate for Labels {
     type Event = LabelEvent;
 
     fn decide(&self, changed: LabelChanged) -> Result<Vec<LabelEvent>, Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::LabelState, reason));
         let labelled = changed.labelled;
         let label = &changed.label;
         let before = self.of(labelled);
@@ -159,11 +140,11 @@ impl Aggregate for Labels {
             return match changed.proposal {
                 // A client of the API repeats its request if the answer got lost.
                 None => Ok(Vec::new()),
-                Some(_) => refuse(format!("{label} is its label already")),
+                Some(_) => Rule::LabelState.refuse(format!("{label} is its label already")),
             };
         }
         match (before, changed.proposal) {
-            (Some(before), None) if labelled.is_relied_on() => refuse(format!(
+            (Some(before), None) if labelled.is_relied_on() => Rule::LabelState.refuse(format!(
                 "approvers know this {} as {before}: a quorum must agree to another label",
                 labelled.kind()
             )),

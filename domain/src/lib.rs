@@ -83,13 +83,14 @@ pub mod reconciliation;
 mod recorded;
 mod refusal;
 pub mod reserves;
-#[cfg(test)]
-mod scenario;
 pub mod signer;
 mod state;
 pub mod statement;
 mod stream;
 pub mod subjects;
+#[cfg(test)]
+mod tests;
+mod text;
 pub mod transfer;
 pub mod usage;
 pub mod wallet;
@@ -97,10 +98,10 @@ pub mod wallet;
 pub use actor::Actor;
 pub use address::{Address, AddressError, AddressPath, Branch, GAP_LIMIT};
 pub use aggregate::{Aggregate, Corrupt};
-pub use amount::{Amount, AmountError};
-pub use asset::{Asset, AssetError, Sums, Token, TokenId, TokenIdError, Tokens};
+pub use amount::{Amount, Rounding};
+pub use asset::{Asset, Sums, Token, TokenId, Tokens};
 pub use budget::{Budget, max_move_cost};
-pub use bytes::{Bytes, BytesError};
+pub use bytes::Bytes;
 pub use cancellation::Cancellations;
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
@@ -114,15 +115,16 @@ pub use decision::{
 };
 pub use event::{DecodeError, Event};
 pub use id::{
-    AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, IdError, KeyId, LogId,
-    PersonId, ProposalId, SignerId, SubjectId, TransferId, WalletId,
+    AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId,
+    ProposalId, SignerId, SubjectId, TransferId, WalletId,
 };
 pub use intent::{Intent, PaymentRequest};
 pub use item::Item;
 pub use network::{FundsModel, Network, NetworkError, PublicNames, SignatureKind};
 pub use order::{Date, DateError};
 pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
-pub use refusal::{Refusal, Rule, RuleError};
+pub use refusal::{Refusal, Rule};
 pub use state::State;
-pub use stream::{Stream, StreamError};
+pub use stream::Stream;
 pub use strongroom_ledger::{Digest, Head, Position, Timestamp};
+pub use text::TextError;

@@ -14,45 +14,38 @@ use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 events! {
-    ListEvent {
-        /// The compliance server read a list. It does so at least daily, also if nothing changed.
-        ListRead = "lists.read";
-        /// Compliance officers accepted a file that is older than the last one, or lacks many of its entries.
-        Accepted = "lists.accepted";
+    ListEvent:
+
+    /// The compliance server read a list. It does so at least daily, also if nothing changed.
+    pub struct ListRead = "lists.read" {
+        /// Such as `ofac-sdn`.
+        pub list: Label,
+        /// When the list was published, as its file says.
+        pub published: Timestamp,
+        /// The file's SHA-256.
+        pub sha256: Digest,
+        /// The people, companies and others in the file.
+        pub entries: u64,
+        /// New addresses on the list, in every form in which the same key can be paid.
+        pub added: BTreeSet<Address>,
+        pub removed: BTreeSet<Address>,
+        /// How many changes of the same file follow in later entries, because each has at most
+        /// [`MAX_CHANGES`].
+        pub rest: u64,
+        /// When the entry before this one about the same list was signed, so that the custody server can't leave one out.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub after: Option<Timestamp>,
+        /// The compliance server's signature of [`crate::statement::list_read`].
+        pub signed: Signed,
     }
-}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ListRead {
-    /// Such as `ofac-sdn`.
-    pub list: Label,
-    /// When the list was published, as its file says.
-    pub published: Timestamp,
-    /// The file's SHA-256.
-    pub sha256: Digest,
-    /// The people, companies and others in the file.
-    pub entries: u64,
-    /// New addresses on the list, in every form in which the same key can be paid.
-    pub added: BTreeSet<Address>,
-    pub removed: BTreeSet<Address>,
-    /// How many changes of the same file follow in later entries, because each has at most
-    /// [`MAX_CHANGES`].
-    pub rest: u64,
-    /// When the entry before this one about the same list was signed, so that the custody server can't leave one out.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub after: Option<Timestamp>,
-    /// The compliance server's signature of [`crate::statement::list_read`].
-    pub signed: Signed,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Accepted {
-    pub list: Label,
-    /// The file's SHA-256.
-    pub sha256: Digest,
-    pub proposal: ProposalId,
+    /// Compliance officers accepted a file that is older than the last one, or lacks many of its entries.
+    pub struct Accepted = "lists.accepted" {
+        pub list: Label,
+        /// The file's SHA-256.
+        pub sha256: Digest,
+        pub proposal: ProposalId,
+    }
 }
 
 /// The most changes that one [`ListRead`] can have, so that it fits into an entry of the log.
@@ -91,7 +84,7 @@ pub enum Command {
 }
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::ListInvalid, reason))
+    Rule::ListInvalid.refuse(reason)
 }
 
 impl Lists {

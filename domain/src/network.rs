@@ -23,6 +23,7 @@ struct Row {
     assets: Assets,
     signs: SignatureKind,
     costs: Costs,
+    tested: Tested,
     /// How long the network usually takes for a block, in milliseconds. 0 if somebody makes blocks by hand.
     block_ms: u64,
     symbol: &'static str,
@@ -50,6 +51,15 @@ enum Costs {
     /// The chain also charges for what no field limits. Optimism does so for publishing the
     /// transaction on Ethereum.
     Uncapped,
+}
+
+/// The most real thing against which Strongroom's tests have paid on a network (docs/status.md).
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Tested {
+    /// A full node of this network, on a chain of its own.
+    Node,
+    /// A simulator, or the node of a similar network.
+    Preview,
 }
 
 /// What a network's wallets can hold besides its native coins.
@@ -124,7 +134,7 @@ macro_rules! public_names {
 
 macro_rules! networks {
     ($($(#[$doc:meta])* $constant:ident: $name:literal, $caip2:literal, $funds:ident, $assets:ident,
-        $signs:ident, $costs:ident, $block_ms:literal, $symbol:literal, $decimals:literal,
+        $signs:ident, $costs:ident, $tested:ident, $block_ms:literal, $symbol:literal, $decimals:literal,
         $unit:literal $(of $coins_of:ident)? $(=> $($public_name:literal),*)?;)*) => {
         impl Network {
             $($(#[$doc])* pub const $constant: Self = Self { row: &Row {
@@ -134,6 +144,7 @@ macro_rules! networks {
                 assets: Assets::$assets,
                 signs: SignatureKind::$signs,
                 costs: Costs::$costs,
+                tested: Tested::$tested,
                 block_ms: $block_ms,
                 symbol: $symbol,
                 decimals: $decimals,
@@ -151,53 +162,53 @@ macro_rules! networks {
 // `network.rs` of its folder in `chains`. One that moves another network's coins names that at the end. Never
 // change a name, CAIP-2 id, unit or number of decimals, because the log depends on them.
 networks! {
-    // name, CAIP-2 id, funds, assets, signs, costs, milliseconds between blocks, symbol, decimals, unit
+    // name, CAIP-2 id, funds, assets, signs, costs, tested, milliseconds between blocks, symbol, decimals, unit
     // => for main networks: what people call the network and its coin, and a block explorer
-    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Outputs, Coins, Taproot, Capped, 600_000, "BTC", 8, "satoshi"
+    BITCOIN: "bitcoin", "bip122:000000000019d6689c085ae165831e93", Outputs, Coins, Taproot, Capped, Node, 600_000, "BTC", 8, "satoshi"
         => "Bitcoin", "Bitcoin", "https://mempool.space/tx/";
-    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Taproot, Capped, 0, "BTC", 8, "satoshi";
-    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Outputs, Coins, Taproot, Capped, 150_000, "LTC", 8, "litoshi"
+    BITCOIN_REGTEST: "bitcoin-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Taproot, Capped, Node, 0, "BTC", 8, "satoshi";
+    LITECOIN: "litecoin", "bip122:12a765e31ffd4059bada1e25190f6e98", Outputs, Coins, Taproot, Capped, Node, 150_000, "LTC", 8, "litoshi"
         => "Litecoin", "Litecoin", "https://litecoinspace.org/tx/";
-    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Outputs, Coins, Taproot, Capped, 0, "LTC", 8, "litoshi";
+    LITECOIN_REGTEST: "litecoin-regtest", "bip122:530827f38f93b43ed12af0b3ad25a288", Outputs, Coins, Taproot, Capped, Node, 0, "LTC", 8, "litoshi";
     /// The id names the first block that Bitcoin doesn't have.
-    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Outputs, Coins, Ecdsa, Capped, 600_000, "BCH", 8, "satoshi"
+    BITCOIN_CASH: "bitcoin-cash", "bip122:000000000000000000651ef99cb9fcbe", Outputs, Coins, Ecdsa, Capped, Node, 600_000, "BCH", 8, "satoshi"
         => "Bitcoin Cash", "Bitcoin Cash", "https://blockchair.com/bitcoin-cash/transaction/";
     /// The id is the same as for Bitcoin's regtest, because both chains begin with the same block.
-    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Ecdsa, Capped, 0, "BCH", 8, "satoshi";
-    ETHEREUM: "ethereum", "eip155:1", Nonces, Tokens, Ecdsa, Capped, 12_000, "ETH", 18, "wei"
+    BITCOIN_CASH_REGTEST: "bitcoin-cash-regtest", "bip122:0f9188f13cb7b2c71f2a335e3a4fc328", Outputs, Coins, Ecdsa, Capped, Node, 0, "BCH", 8, "satoshi";
+    ETHEREUM: "ethereum", "eip155:1", Nonces, Tokens, Ecdsa, Capped, Node, 12_000, "ETH", 18, "wei"
         => "Ethereum", "Ether", "https://etherscan.io/tx/";
     /// A development chain: anvil's and hardhat's default chain id.
-    ETHEREUM_DEV: "ethereum-dev", "eip155:31337", Nonces, Tokens, Ecdsa, Capped, 0, "ETH", 18, "wei";
-    POLYGON: "polygon", "eip155:137", Nonces, Tokens, Ecdsa, Capped, 2_000, "POL", 18, "wei"
+    ETHEREUM_DEV: "ethereum-dev", "eip155:31337", Nonces, Tokens, Ecdsa, Capped, Node, 0, "ETH", 18, "wei";
+    POLYGON: "polygon", "eip155:137", Nonces, Tokens, Ecdsa, Capped, Preview, 2_000, "POL", 18, "wei"
         => "Polygon", "Polygon", "https://polygonscan.com/tx/";
-    BSC: "bsc", "eip155:56", Nonces, Tokens, Ecdsa, Capped, 750, "BNB", 18, "wei"
+    BSC: "bsc", "eip155:56", Nonces, Tokens, Ecdsa, Capped, Preview, 750, "BNB", 18, "wei"
         => "BNB Chain", "BNB", "https://bscscan.com/tx/";
-    ARBITRUM: "arbitrum", "eip155:42161", Nonces, Tokens, Ecdsa, Capped, 250, "ETH", 18, "wei"
+    ARBITRUM: "arbitrum", "eip155:42161", Nonces, Tokens, Ecdsa, Capped, Preview, 250, "ETH", 18, "wei"
         => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
-    OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, 2_000, "ETH", 18, "wei"
+    OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, Preview, 2_000, "ETH", 18, "wei"
         => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
-    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, 400, "SOL", 9, "lamport"
+    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, Preview, 400, "SOL", 9, "lamport"
         => "Solana", "Solana", "https://explorer.solana.com/tx/";
     /// The public test network.
-    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, 400, "SOL", 9, "lamport";
-    TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, 3_000, "TRX", 6, "sun"
+    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, Preview, 400, "SOL", 9, "lamport";
+    TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
         => "Tron", "Tron", "https://tronscan.org/#/transaction/";
     /// A public test network.
-    TRON_NILE: "tron-nile", "tron:3448148188", Expiring, Tokens, Ecdsa, Capped, 3_000, "TRX", 6, "sun";
-    CARDANO: "cardano", "cardano:1-764824073", Outputs, Tokens, Ed25519, Capped, 20_000, "ADA", 6, "lovelace"
+    TRON_NILE: "tron-nile", "tron:3448148188", Expiring, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun";
+    CARDANO: "cardano", "cardano:1-764824073", Outputs, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace"
         => "Cardano", "Cardano", "https://cardanoscan.io/transaction/";
     /// The public test network that is upgraded with the main one.
-    CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Outputs, Tokens, Ed25519, Capped, 20_000, "ADA", 6, "lovelace";
-    STARKNET: "starknet", "starknet:SN_MAIN", Nonces, Tokens, Ecdsa, Capped, 4_000, "STRK", 18, "fri"
+    CARDANO_PREPROD: "cardano-preprod", "cardano:0-1", Outputs, Tokens, Ed25519, Capped, Preview, 20_000, "ADA", 6, "lovelace";
+    STARKNET: "starknet", "starknet:SN_MAIN", Nonces, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri"
         => "Starknet", "Starknet", "https://voyager.online/tx/";
     /// The public test network.
-    STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", Nonces, Tokens, Ecdsa, Capped, 4_000, "STRK", 18, "fri";
+    STARKNET_SEPOLIA: "starknet-sepolia", "starknet:SN_SEPOLIA", Nonces, Tokens, Ecdsa, Capped, Preview, 4_000, "STRK", 18, "fri";
     /// A development chain: starknet-devnet with `--chain-id SN_DEV`. Its accounts are simpler.
-    STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", Nonces, Tokens, Ecdsa, Capped, 0, "STRK", 18, "fri";
+    STARKNET_DEV: "starknet-dev", "starknet:SN_DEV", Nonces, Tokens, Ecdsa, Capped, Preview, 0, "STRK", 18, "fri";
     /// Its chain is the institution's own node, which numbers its payments like blocks. The id is that of the
     /// chain under its channels.
-    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", Pooled, Coins, Ed25519, Capped, 0, "BTC", 8, "satoshi" of BITCOIN;
-    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", Pooled, Coins, Ed25519, Capped, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
+    LIGHTNING: "lightning", "bolt:000000000019d6689c085ae165831e93", Pooled, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN;
+    LIGHTNING_REGTEST: "lightning-regtest", "bolt:0f9188f13cb7b2c71f2a335e3a4fc328", Pooled, Coins, Ed25519, Capped, Node, 0, "BTC", 8, "satoshi" of BITCOIN_REGTEST;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -241,6 +252,13 @@ impl Network {
     /// Whether a transaction can limit what it costs.
     pub const fn caps_costs(self) -> bool {
         matches!(self.row.costs, Costs::Capped)
+    }
+
+    /// Returns a warning if no test has ever met a real node of this network.
+    pub fn preview_warning(self) -> Option<String> {
+        (self.row.tested == Tested::Preview).then(|| {
+            format!("{self} is a preview: Strongroom was never tested with its real node, so try it with small amounts first")
+        })
     }
 
     /// The most that the chain can take for transactions that were authorised to cost this much.

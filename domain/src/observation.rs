@@ -2,8 +2,9 @@
 //! blockchains with their nodes, and sign what is true. This file has what they sign, and who has agreed so far.
 //! `decision/observers.rs` says how many must agree.
 
+pub use crate::reconciliation::Observed;
 use crate::{
-    DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId, as_list,
+    DepositId, DifferenceId, PersonId, ProposalId, Timestamp, TransferId, WalletId,
     charter::Signed, transfer::Transfer,
 };
 use serde::{Deserialize, Serialize};
@@ -40,14 +41,6 @@ pub struct Observation {
     pub signed: Signed,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Observed {
-    pub author: ObservedBy,
-    /// Only the facts that something waited for.
-    pub facts: BTreeSet<ChainFact>,
-}
-
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
 pub enum ObservedBy {
@@ -60,7 +53,7 @@ pub enum ObservedBy {
 /// The agreements about facts that something still waits for.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Observations {
-    #[serde(with = "as_list")]
+    #[serde(with = "crate::as_list")]
     agreed: BTreeMap<ChainFact, Vec<ObservedBy>>,
     /// The date of each observer's newest entry.
     last_entries: BTreeMap<PersonId, Timestamp>,

@@ -7,6 +7,7 @@ use crate::{
     id::{dated, is_derived},
     policy::Label,
     proposal::Subject,
+    text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
@@ -58,19 +59,7 @@ impl FromStr for Date {
     }
 }
 
-impl TryFrom<String> for Date {
-    type Error = DateError;
-
-    fn try_from(text: String) -> Result<Self, DateError> {
-        text.parse()
-    }
-}
-
-impl From<Date> for String {
-    fn from(date: Date) -> Self {
-        date.to_string()
-    }
-}
+as_text!(Date);
 
 impl TransferId {
     /// The transfer that pays an order. It depends on the account too, so that a caller who acts for one client can't
@@ -121,8 +110,7 @@ pub(crate) fn check_unused(state: &State, command: &Command) -> Result<(), Refus
     } else {
         return Ok(());
     };
-    let reason = format!("{earlier} has used this reference: see what became of it");
-    Err(Refusal::new(Rule::IdTaken, reason))
+    Rule::IdTaken.refuse(format!("{earlier} has used this reference: see what became of it"))
 }
 
 /// Refuses a payment whose id doesn't follow from its reference, or that has the id of an order without being one.
@@ -151,7 +139,7 @@ fn check_id(id: uuid::Uuid, expected: Option<uuid::Uuid>) -> Result<(), Refusal>
         }
         Some(_) | None => return Ok(()),
     };
-    Err(Refusal::new(Rule::Reference, reason))
+    Rule::Reference.refuse(reason)
 }
 
 #[cfg(test)]

@@ -1,6 +1,8 @@
 //! The messages between the server and a signer. No message asks for a signature over bytes, a
 //! digest or a text: an order names a transfer or a key, and the signer finds everything else in
 //! the log.
+//!
+//! The event `signer.visited` contains orders and replies, so their stored form is frozen like that of events.
 
 use crate::{
     Bytes, Digest, Head, KeyId, LogId, Refusal, SignerId, Timestamp, TransferId,
@@ -12,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 /// What the server asks of a signer.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "ask", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", tag = "order", deny_unknown_fields)]
 pub enum Order {
     /// Asks which signer this is, and how far it has read the log.
     Status,
@@ -50,8 +52,8 @@ pub enum Order {
         /// signer's. In round 1 of a proof, they say which signers take part. Empty for a ceremony,
         /// whose broadcasts are in the log.
         broadcasts: Vec<SignerBroadcast>,
-        /// Letters to this signer from the round before.
-        private_messages: Vec<Sealed>,
+        /// Private messages to this signer from the round before.
+        private_messages: Vec<PrivateMessage>,
     },
     /// Asks the signer to cosign a checkpoint of the log (C2SP tlog-cosignature).
     Cosign {
@@ -140,17 +142,17 @@ impl SignedHead {
     }
 }
 
-/// A letter: an encrypted message from one signer to another, which the server carries.
+/// An encrypted message from one signer to another, which the server carries.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Sealed {
+pub struct PrivateMessage {
     pub sender: SignerId,
     pub receiver: SignerId,
-    pub sealed: Bytes,
+    pub ciphertext: Bytes,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", tag = "answer", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case", tag = "reply", deny_unknown_fields)]
 pub enum Reply {
     /// Answers [`Order::Status`] and [`Order::Extend`].
     Status {
@@ -166,6 +168,8 @@ pub enum Reply {
         now: Timestamp,
         /// The version of the signer's program. It is only shown to people.
         version: String,
+        /// The newest edition of the log that this program knows.
+        edition: u32,
         /// The free space on the disk of the signer's folder. `None` if the system doesn't say.
         free_bytes: Option<u64>,
         /// Only in the answer to [`Order::Status`], once the signer has read the log's first entry.
@@ -187,13 +191,13 @@ pub enum Reply {
         signature: Bytes,
     },
     /// Answers [`Order::Step`], unless this was the last round of a ceremony.
-    Spoke {
+    Stepped {
         /// For all signers. The server records it in the log if it belongs to a ceremony. In the
         /// last round of a signing session, it contains the partial signatures, which the server
         /// combines.
         message: Bytes,
-        /// Letters to single signers.
-        private_messages: Vec<Sealed>,
+        /// Private messages to single signers.
+        private_messages: Vec<PrivateMessage>,
     },
     /// The signer has stored its share of the new epoch durably.
     EpochConfirmed {

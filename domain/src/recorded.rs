@@ -1,6 +1,9 @@
 //! An entry of the log, decoded: a command, and the events by which the rules answered it.
 
-use crate::{Command, DecodeError, Event, Stream};
+use crate::{
+    Command, DecodeError, Event, Stream,
+    charter::{UnknownEdition, check_edition_is_known},
+};
 use strongroom_ledger::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -45,6 +48,8 @@ pub enum Unreadable {
     Shape { number: usize },
     #[error(transparent)]
     Event(#[from] DecodeError),
+    #[error(transparent)]
+    Edition(#[from] UnknownEdition),
     /// This build can read the payload, but would write it differently. Then one decision could have two hashes.
     #[error("the payload is not written as this build writes it")]
     Spelling,
@@ -105,6 +110,7 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
         serde_json::from_slice(command).map_err(|error| Unreadable::Command(error.to_string()))?;
     let events = elements.zip(1..).map(|(element, number)| decode_event(element, number));
     let events = events.collect::<Result<Vec<_>, _>>()?;
+    check_edition_is_known(&events)?;
     let is_canonical = Recorded::payload(&command, &events).is_ok_and(|written| written == bytes);
     if is_canonical { Ok((command, events)) } else { Err(Unreadable::Spelling) }
 }

@@ -1,6 +1,7 @@
 //! Refusals, each with the rule that refuses. The caller must change something. The system itself works
 //! as it should.
 
+use crate::{TextError, text::as_text};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -73,6 +74,8 @@ rules! {
     /// The change of people, machines or governance would change nothing, or names somebody
     /// unknown.
     PeopleChange = "people-change",
+    /// The log has this edition or a later one already, or a program is too old for it.
+    Edition = "edition",
     /// An approved policy still waits for its delay, or an officer vetoed it.
     PolicyDelay = "policy-delay",
     /// An officer alone can only put a stricter policy in force, and this one is not.
@@ -82,7 +85,7 @@ rules! {
     /// The person is not in the group that decides this.
     ApproverNotInGroup = "approver-not-in-group",
     /// The approver has already answered.
-    ApproverSpoke = "approver-spoke",
+    AlreadyAnswered = "already-answered",
     /// The key is not one of the approver's.
     ApprovalKeyUnknown = "approval-key-unknown",
     /// The key to enrol for approvals is malformed, or enrolled already.
@@ -207,8 +210,8 @@ rules! {
     /// What the compliance server reports about personal data is outdated, or must not be in the log. Or a machine would
     /// replace personal data there, or bring erased data back.
     SubjectInvalid = "subject-invalid",
-    /// Only a quorum can give a client this standing, or the policy lacks the class.
-    ClientStanding = "client-standing",
+    /// Only a quorum can give a client this status, or the policy lacks the class.
+    ClientStatus = "client-status",
     /// The other institution's data is malformed, or its TLS key or host belongs to another one.
     CounterpartyInvalid = "counterparty-invalid",
     /// The client isn't active.
@@ -271,9 +274,12 @@ rules! {
     SignerCheckpoint = "signer-checkpoint",
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("no rule is called `{0}`")]
-pub struct RuleError(String);
+impl Rule {
+    /// Returns a refusal by this rule.
+    pub(crate) fn refuse<T>(self, reason: impl Into<String>) -> Result<T, Refusal> {
+        Err(Refusal::new(self, reason))
+    }
+}
 
 impl fmt::Display for Rule {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -282,24 +288,12 @@ impl fmt::Display for Rule {
 }
 
 impl FromStr for Rule {
-    type Err = RuleError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, RuleError> {
+    fn from_str(text: &str) -> Result<Self, TextError> {
         let rule = Self::ALL.iter().copied().find(|rule| rule.id() == text);
-        rule.ok_or_else(|| RuleError(text.to_owned()))
+        rule.ok_or_else(|| TextError(format!("no rule is called `{text}`")))
     }
 }
 
-impl TryFrom<String> for Rule {
-    type Error = RuleError;
-
-    fn try_from(text: String) -> Result<Self, RuleError> {
-        text.parse()
-    }
-}
-
-impl From<Rule> for String {
-    fn from(rule: Rule) -> Self {
-        rule.id().to_owned()
-    }
-}
+as_text!(Rule);

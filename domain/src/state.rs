@@ -9,7 +9,7 @@ use crate::{
     ClientId, Corrupt, DepositId, Digest, Event, FundsModel, Head, Intent, KeyId, Network,
     PaymentRequest, PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream,
     Timestamp, Tokens, TransferId, WalletId,
-    account::{Account, AccountEvent, ClaimTotals},
+    account::{Account, AccountEvent, Claim, ClaimTotals},
     charter::Charter,
     clearance::{About, Clearance},
     clients::Clients,
@@ -21,6 +21,7 @@ use crate::{
     labels::Labels,
     lists::Lists,
     observation::ChainFact,
+    policy::Policy,
     price::Prices,
     proposal::{Opened, Proposal, ProposalEvent, Subject},
     reconciliation::Reconciliation,
@@ -32,7 +33,7 @@ use crate::{
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
-    wallet::{Tier, Wallet},
+    wallet::{Holding, Tier, Wallet},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -272,10 +273,50 @@ impl State {
         }
     }
 
+    /// Returns the policy in force. Refuses if the log has no charter yet.
+    pub(crate) fn policy(&self) -> Result<&Policy, Refusal> {
+        Ok(&self.charter.in_force()?.policy)
+    }
+
+    /// Refuses if there is no such account.
+    pub(crate) fn claim(&self, id: AccountId) -> Result<&Claim, Refusal> {
+        self.accounts.get(&id).unwrap_or(&Account::UNKNOWN).claim()
+    }
+
+    /// Refuses if there is no such wallet.
+    pub(crate) fn holding(&self, id: WalletId) -> Result<&Holding, Refusal> {
+        self.wallets.get(&id).unwrap_or(&Wallet::UNKNOWN).holding()
+    }
+
+    pub(crate) fn holdings(&self) -> impl Iterator<Item = (WalletId, &Holding)> {
+        self.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.holding().ok()?)))
+    }
+
+    pub(crate) fn key(&self, id: KeyId) -> &Key {
+        self.keys.get(&id).unwrap_or(&Key::Unknown)
+    }
+
+    pub(crate) fn proposal(&self, id: ProposalId) -> &Proposal {
+        self.proposals.get(&id).unwrap_or(&Proposal::Unknown)
+    }
+
+    pub(crate) fn deposit(&self, id: DepositId) -> &Deposit {
+        self.deposits.get(&id).unwrap_or(&Deposit::Unknown)
+    }
+
+    pub(crate) fn transfer(&self, id: TransferId) -> &Transfer {
+        self.transfers.get(&id).unwrap_or(&Transfer::Unknown)
+    }
+
+    /// Refuses if the transfer is unknown, confirmed or closed.
+    pub(crate) fn request(&self, id: TransferId) -> Result<&TransferRequest, Refusal> {
+        let transfer = self.transfer(id);
+        transfer.request().map_or_else(|| transfer.not_now(), Ok)
+    }
+
     /// The tokens that the policy in force admits. None before there is a policy.
     pub fn tokens(&self) -> Tokens {
-        let charter = self.charter.in_force();
-        charter.map_or_else(|_| Tokens::default(), |charter| charter.policy.tokens.clone())
+        self.policy().map(|policy| policy.tokens.clone()).unwrap_or_default()
     }
 
     /// The items of collections in which a client has an account.
@@ -287,22 +328,21 @@ impl State {
 
     /// The network of a wallet. `None` if there is no such wallet.
     pub fn network_of(&self, wallet: WalletId) -> Option<Network> {
-        Some(self.wallets.get(&wallet)?.holding().ok()?.network)
+        Some(self.holding(wallet).ok()?.network)
     }
 
     /// Whether one of our wallets on this network has the address.
     pub(crate) fn is_own_address(&self, network: Network, address: &Address) -> bool {
-        let mut holdings = self.wallets.values().filter_map(|wallet| wallet.holding().ok());
-        holdings
-            .any(|holding| holding.network == network && holding.addresses.contains_key(address))
+        self.holdings().any(|(_, holding)| {
+            holding.network == network && holding.addresses.contains_key(address)
+        })
     }
 
     /// The longest time in seconds for which people may be asked about a transfer from this wallet.
     pub fn transfer_lifetime_s(&self, wallet: WalletId) -> Result<u64, Refusal> {
-        let holding = self.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
         // Unknown wallets are refused elsewhere.
-        let tier = holding.map_or(Tier::Hot, |holding| holding.tier);
-        Ok(self.charter.in_force()?.policy.transfer_lifetime_s(tier))
+        let tier = self.holding(wallet).map_or(Tier::Hot, |holding| holding.tier);
+        Ok(self.policy()?.transfer_lifetime_s(tier))
     }
 
     /// The transfers from a wallet that are not over, and what was requested.
@@ -382,8 +422,8 @@ impl State {
             self.reconciliation.observations.note_reorganised(seen.wallet);
         }
         deposit.evolve(event, time)?;
-        let is_waiting = matches!(deposit, Deposit::Confirming(_) | Deposit::Checking { .. });
-        let awaiting_wallet = deposit.seen().filter(|_| is_waiting).map(|seen| seen.wallet);
+        let awaiting_wallet =
+            deposit.seen().filter(|_| deposit.is_waiting()).map(|seen| seen.wallet);
         if matches!(deposit, Deposit::Checking { .. }) {
             self.checked_deposits.insert(id);
         } else {
@@ -433,7 +473,7 @@ impl State {
         now: Timestamp,
     ) {
         let Some(seen) = self.deposits.get(&id).and_then(Deposit::seen) else { return };
-        let has_outputs = network.funds() == FundsModel::Outputs;
+        let has_outputs = network.funds().has_utxos();
         // A UTXO gets its tokens when its native coins are credited, which may be later. Then both are settled together.
         if has_outputs && !seen.asset.is_native() {
             return;
@@ -548,13 +588,9 @@ impl State {
 
     /// Keeps with a confirmed payment what was reserved for it, so that a reorganisation can be undone.
     fn record_spent(&mut self, id: TransferId, request: &TransferRequest) {
-        let wallet = self.wallets.get(&request.intent.wallet);
-        let holding = wallet.and_then(|wallet| wallet.holding().ok());
+        let holding = self.holding(request.intent.wallet).ok();
         let spent = holding.and_then(|holding| holding.funds.reserved_for(id));
-        let hold = |account: AccountId| {
-            let claim = self.accounts.get(&account)?.claim().ok()?;
-            Some((account, *claim.holds.get(&id)?))
-        };
+        let hold = |account| Some((account, *self.claim(account).ok()?.holds.get(&id)?));
         let holds = request.intent.payers().into_iter().filter_map(hold).collect();
         if let Some(transfer) = self.transfers.get_mut(&id) {
             transfer.record_spent(spent, holds);
@@ -570,11 +606,14 @@ impl State {
         time: Timestamp,
     ) {
         let TransferRequest { internal: Some(internal), intent, .. } = request else { return };
-        let budget = match internal.rotation {
-            Some(_) => self.budgets.entry(intent.wallet).or_default(),
-            None => self.upkeep.entry(intent.network()).or_default(),
+        let budget = if internal.rotation.is_some() {
+            self.budgets.entry(intent.wallet).or_default()
+        } else {
+            let budget = self.upkeep.entry(intent.network()).or_default();
+            *budget = std::mem::take(budget).on(time);
+            budget
         };
-        count_cost(budget, intent, event, time);
+        count_cost(budget, intent, event);
         if self.transfers.get(&id).is_some_and(Transfer::is_over) {
             budget.end(id);
         }
@@ -666,18 +705,17 @@ fn moves_of(transfer: &Transfer) -> Vec<ClosedItem> {
 }
 
 /// Adds what an event authorises an internal move to cost.
-fn count_cost(budget: &mut Budget, intent: &Intent, event: &TransferEvent, time: Timestamp) {
+fn count_cost(budget: &mut Budget, intent: &Intent, event: &TransferEvent) {
     let funds = intent.network().funds();
     // Gas for a client's address counts too. What is left of it stays in the wallet, but can be too little to come
     // back.
     let is_gas = intent.asset.is_native() && !intent.includes_fee && funds != FundsModel::Pooled;
     let gas = if is_gas { intent.amount } else { Amount::ZERO };
     let with_gas = |fee: Amount| fee.checked_add(gas).unwrap_or(fee);
-    if let TransferEvent::MoveRequested(requested) = event {
-        if requested.internal.rotation.is_none() {
-            *budget = std::mem::take(budget).on(time);
-        }
+    if let TransferEvent::MoveRequested(_) = event {
         budget.begin(intent.transfer, with_gas(intent.fee_cap));
+    } else if let TransferEvent::Reorganised(_) = event {
+        budget.reopen(intent.transfer, with_gas(intent.fee_cap));
     } else if let TransferEvent::AttemptAuthorised(attempt) = event {
         budget.attempt(intent.transfer, with_gas(attempt.fee), funds);
     } else if let TransferEvent::ReturnAuthorised(returned) = event {

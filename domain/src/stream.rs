@@ -1,7 +1,10 @@
 //! Names of streams, such as `transfer-<id>`. Streams that exist only once, such as `charter`, need no
 //! id. The names contain no personal data.
 
-use crate::{AccountId, ClearanceId, DepositId, KeyId, ProposalId, SignerId, TransferId, WalletId};
+use crate::{
+    AccountId, ClearanceId, DepositId, KeyId, ProposalId, SignerId, TextError, TransferId,
+    WalletId, text::as_text,
+};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
@@ -22,7 +25,7 @@ pub enum Stream {
     Prices,
     /// Sanctions lists.
     Lists,
-    /// Clients' standing.
+    /// Clients' status.
     Clients,
     /// Other institutions.
     Counterparties,
@@ -33,10 +36,6 @@ pub enum Stream {
     /// All labels.
     Labels,
 }
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{0}` names no stream: expected `charter` or `<aggregate>-<id>`")]
-pub struct StreamError(String);
 
 impl fmt::Display for Stream {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -64,10 +63,12 @@ impl fmt::Display for Stream {
 }
 
 impl FromStr for Stream {
-    type Err = StreamError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, StreamError> {
-        let refuse = || StreamError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!("`{text}` names no stream: expected `charter` or `<aggregate>-<id>`"))
+        };
         match text {
             "charter" => return Ok(Self::Charter),
             "freezes" => return Ok(Self::Freezes),
@@ -96,16 +97,4 @@ impl FromStr for Stream {
     }
 }
 
-impl TryFrom<String> for Stream {
-    type Error = StreamError;
-
-    fn try_from(text: String) -> Result<Self, StreamError> {
-        text.parse()
-    }
-}
-
-impl From<Stream> for String {
-    fn from(stream: Stream) -> Self {
-        stream.to_string()
-    }
-}
+as_text!(Stream);

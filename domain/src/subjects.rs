@@ -3,7 +3,7 @@
 
 use crate::{
     Aggregate, Corrupt, Digest, Refusal, Rule, SubjectId, Timestamp, charter::Signed,
-    event::events, policy::Label,
+    event::events, policy::Label, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -12,85 +12,73 @@ use std::{
 };
 
 events! {
-    SubjectEvent {
-        /// The compliance server destroyed the keys of a subject's data.
-        Erased = "subject.erased";
-        /// A law demands to keep data that its subject wants erased.
-        ErasureDeferred = "subject.erasure-deferred";
-        /// Older backups of personal data can't be opened any more.
-        KeyDestroyed = "private.key-destroyed";
-        /// A day of the compliance server's journal can't be changed unnoticed any more.
-        Sealed = "private.sealed";
+    SubjectEvent:
+
+    /// The compliance server destroyed the keys of a subject's data.
+    pub struct Erased = "subject.erased" {
+        pub subject: SubjectId,
+        pub purposes: BTreeSet<Purpose>,
+        pub reason: ErasureReason,
+        /// From then on nobody can open a backup that has the data. `None` if its key is a passphrase, which
+        /// can't be destroyed.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub final_by: Option<Timestamp>,
+        pub signed: Signed,
+    }
+
+    /// A law demands to keep data that its subject wants erased.
+    pub struct ErasureDeferred = "subject.erasure-deferred" {
+        pub subject: SubjectId,
+        /// `None` if the date isn't known yet, such as five years after the client leaves.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub until: Option<Timestamp>,
+        /// Such as `AMLR 77`.
+        pub law: Label,
+        pub signed: Signed,
+    }
+
+    /// Older backups of personal data can't be opened any more.
+    pub struct BackupKeyDestroyed = "subject.backup-key-destroyed" {
+        /// Nobody can open a backup from before this time. What was erased before it is gone for good.
+        pub oldest_backup: Timestamp,
+        pub signed: Signed,
+    }
+
+    /// A day of the compliance server's journal can't be changed unnoticed any more.
+    ///
+    /// Recorded each day, whether or not anything happened, so that it reveals nothing.
+    pub struct JournalSealed = "subject.journal-sealed" {
+        /// The end of the day, in UTC.
+        pub until: Timestamp,
+        /// The hash of the root before, and of everything that was noted on that day.
+        pub root: Digest,
+        pub signed: Signed,
     }
 }
 
-/// Why the compliance server has data of a subject. Each purpose has its own key, and its own time to keep
-/// data.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Purpose {
-    /// Due diligence: names, documents, risk.
-    Identity,
-    /// Messages to and from other institutions.
-    TravelRule,
-    Contact,
-    /// A client's keys for proofs of reserves.
-    Reserves,
-    /// A suspicion. The log never says whether there is one.
-    Case,
+named_enum! {
+    /// Why the compliance server has data of a subject. Each purpose has its own key, and its own time to keep
+    /// data.
+    pub enum Purpose {
+        /// Due diligence: names, documents, risk.
+        Identity = "identity",
+        /// Messages to and from other institutions.
+        TravelRule = "travel-rule",
+        Contact = "contact",
+        /// A client's keys for proofs of reserves.
+        Reserves = "reserves",
+        /// A suspicion. The log never says whether there is one.
+        Case = "case",
+    }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ErasureReason {
-    /// The time to keep it is over.
-    Expired,
-    /// The subject wanted it.
-    Requested,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Erased {
-    pub subject: SubjectId,
-    pub purposes: BTreeSet<Purpose>,
-    pub reason: ErasureReason,
-    /// From then on nobody can open a backup that has the data. `None` if its key is a passphrase, which
-    /// can't be destroyed.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub final_by: Option<Timestamp>,
-    pub signed: Signed,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ErasureDeferred {
-    pub subject: SubjectId,
-    /// `None` if the date isn't known yet, such as five years after the client leaves.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub until: Option<Timestamp>,
-    /// Such as `AMLR 77`.
-    pub law: Label,
-    pub signed: Signed,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct KeyDestroyed {
-    /// Nobody can open a backup from before this time. What was erased before it is gone for good.
-    pub oldest_backup: Timestamp,
-    pub signed: Signed,
-}
-
-/// Recorded each day, whether or not anything happened, so that it reveals nothing.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Sealed {
-    /// The end of the day, in UTC.
-    pub until: Timestamp,
-    /// The hash of the root before, and of everything that was noted on that day.
-    pub root: Digest,
-    pub signed: Signed,
+named_enum! {
+    pub enum ErasureReason {
+        /// The time to keep it is over.
+        Expired = "expired",
+        /// The subject wanted it.
+        Requested = "requested",
+    }
 }
 
 /// What the log knows of personal data.
@@ -109,41 +97,13 @@ pub struct Subjects {
 pub enum Command {
     Erase(Erased),
     DeferErasure(ErasureDeferred),
-    DestroyKey(KeyDestroyed),
-    Seal(Sealed),
-}
-
-fn refuse<T>(reason: &str) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::SubjectInvalid, reason))
-}
-
-impl Purpose {
-    pub const ALL: [Self; 5] =
-        [Self::Identity, Self::TravelRule, Self::Contact, Self::Reserves, Self::Case];
-
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Identity => "identity",
-            Self::TravelRule => "travel-rule",
-            Self::Contact => "contact",
-            Self::Reserves => "reserves",
-            Self::Case => "case",
-        }
-    }
+    DestroyKey(BackupKeyDestroyed),
+    Seal(JournalSealed),
 }
 
 impl fmt::Display for Purpose {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(self.name())
-    }
-}
-
-impl ErasureReason {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Expired => "expired",
-            Self::Requested => "requested",
-        }
     }
 }
 
@@ -153,8 +113,8 @@ impl Command {
         match self {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
-            | Self::DestroyKey(KeyDestroyed { signed, .. })
-            | Self::Seal(Sealed { signed, .. }) => signed,
+            | Self::DestroyKey(BackupKeyDestroyed { signed, .. })
+            | Self::Seal(JournalSealed { signed, .. }) => signed,
         }
     }
 
@@ -163,8 +123,8 @@ impl Command {
         match &mut self {
             Self::Erase(Erased { signed, .. })
             | Self::DeferErasure(ErasureDeferred { signed, .. })
-            | Self::DestroyKey(KeyDestroyed { signed, .. })
-            | Self::Seal(Sealed { signed, .. }) => *signed = signature,
+            | Self::DestroyKey(BackupKeyDestroyed { signed, .. })
+            | Self::Seal(JournalSealed { signed, .. }) => *signed = signature,
         }
         self
     }
@@ -175,8 +135,8 @@ impl From<&SubjectEvent> for Command {
         match event {
             SubjectEvent::Erased(erased) => Self::Erase(erased.clone()),
             SubjectEvent::ErasureDeferred(deferred) => Self::DeferErasure(deferred.clone()),
-            SubjectEvent::KeyDestroyed(destroyed) => Self::DestroyKey(destroyed.clone()),
-            SubjectEvent::Sealed(sealed) => Self::Seal(sealed.clone()),
+            SubjectEvent::BackupKeyDestroyed(destroyed) => Self::DestroyKey(destroyed.clone()),
+            SubjectEvent::JournalSealed(sealed) => Self::Seal(sealed.clone()),
         }
     }
 }
@@ -211,16 +171,16 @@ impl Subjects {
 
     fn check_erasure(&self, erased: &Erased) -> Result<(), Refusal> {
         if erased.purposes.is_empty() {
-            return refuse("it names no purpose");
+            return Rule::SubjectInvalid.refuse("it names no purpose");
         }
         if erased.purposes.contains(&Purpose::Case) {
-            return refuse("the log must not show whether there was a case");
+            return Rule::SubjectInvalid.refuse("the log must not show whether there was a case");
         }
         let is_old = |purpose: &Purpose| {
             self.erased_at(erased.subject, *purpose).is_some_and(|at| erased.signed.at < at)
         };
         if erased.purposes.iter().any(is_old) {
-            return refuse("the data was erased again since");
+            return Rule::SubjectInvalid.refuse("the data was erased again since");
         }
         Ok(())
     }
@@ -251,12 +211,12 @@ impl Aggregate for Subjects {
                 Ok(Vec::new())
             }
             Command::DestroyKey(destroyed) if destroyed.oldest_backup > destroyed.signed.at => {
-                refuse("backups from the future can't be gone")
+                Rule::SubjectInvalid.refuse("backups from the future can't be gone")
             }
             Command::DestroyKey(destroyed) => Ok(vec![destroyed.into()]),
             Command::Seal(sealed) if sealed.until <= self.sealed_until() => Ok(Vec::new()),
             Command::Seal(sealed) if sealed.until > sealed.signed.at => {
-                refuse("a day that isn't over can't be sealed")
+                Rule::SubjectInvalid.refuse("a day that isn't over can't be sealed")
             }
             Command::Seal(sealed) => Ok(vec![sealed.into()]),
         }
@@ -274,10 +234,10 @@ impl Aggregate for Subjects {
                 purposes.extend(erased.purposes.iter().map(|purpose| (*purpose, erased.signed.at)));
             }
             SubjectEvent::ErasureDeferred(_) => {}
-            SubjectEvent::KeyDestroyed(destroyed) => {
+            SubjectEvent::BackupKeyDestroyed(destroyed) => {
                 self.oldest_backup = self.oldest_backup.max(destroyed.oldest_backup);
             }
-            SubjectEvent::Sealed(sealed) => {
+            SubjectEvent::JournalSealed(sealed) => {
                 let first = self.sealed.map_or(sealed.until, |(first, ..)| first);
                 self.sealed = Some((first, sealed.until, sealed.root));
             }

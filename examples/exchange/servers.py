@@ -4,7 +4,7 @@ from pathlib import Path
 
 from outside import send
 
-UNPAID = ("refused", "rejected", "failed", "burnt", "expired", "cancelled", "stopped")
+UNPAID = ("refused", "rejected", "failed", "voided", "expired", "cancelled", "stopped")
 config = {}  # The servers' addresses, the exchange's token and key, and its wallets.
 
 
@@ -54,5 +54,5 @@ def wait_for(path, field, is_done):
         if is_done(row):
             return row
         if row.get("state") in UNPAID or time.monotonic() > deadline:
-            sys.exit(f"{path} doesn't get further: {answer.get('waiting') or row}")
+            sys.exit(f"{path} doesn't get further: {row.get('waiting') or row}")
         time.sleep(0.1)

@@ -1,6 +1,7 @@
 //! An entry of the log: one line of JSON. Each entry has exactly one valid spelling, because its
 //! stored bytes are hashed.
 
+use crate::checkpoint::decimal;
 use crate::hash::Digest;
 use crate::position::Position;
 use crate::timestamp::Timestamp;
@@ -14,6 +15,7 @@ pub const PAYLOAD_LIMIT: usize = 2 * 1024 * 1024;
 
 const ACTOR_LIMIT: usize = 128;
 const ACTOR_RULE: &str = "an actor of 1 to 128 of a-z 0-9 : . _ -";
+const TIME_RULE: &str = "a time such as 2026-11-22T17:18:00.000000Z";
 const POSITION_RULE: &str = "a position from 1 to 2^53-1";
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -62,11 +64,12 @@ impl<'a> EntryRef<'a> {
         if bytes.len() > ENTRY_LIMIT {
             return Err(EntryError::TooLong { actual: bytes.len() });
         }
-        let mut cursor = Cursor::new(bytes);
+        let mut cursor = Cursor { bytes, offset: 0 };
         cursor.literal("{\"position\":")?;
         let position = cursor.position()?;
         cursor.literal(",\"time\":\"")?;
-        let time = cursor.time()?;
+        let time =
+            cursor.take(Timestamp::TEXT_LEN, TIME_RULE, |text| Timestamp::from_text(text).ok())?;
         cursor.literal("\",\"actor\":\"")?;
         let actor = cursor.actor()?;
         cursor.literal("\",\"payload_root\":\"")?;
@@ -74,7 +77,10 @@ impl<'a> EntryRef<'a> {
         cursor.literal("\",\"prev\":\"")?;
         let prev = cursor.hash()?;
         cursor.literal("\"}")?;
-        cursor.end()?;
+        if cursor.offset < bytes.len() {
+            let expected = "the end of the entry";
+            return Err(EntryError::Unexpected { offset: cursor.offset, expected });
+        }
         Ok(Self { position, time, actor, payload_root, prev })
     }
 
@@ -123,80 +129,50 @@ const fn can_be_in_actor(byte: u8) -> bool {
     matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b':' | b'.' | b'_' | b'-')
 }
 
-/// The unread bytes of an entry, and how many were read, for errors.
+/// The bytes of an entry, and how many of them were read.
 struct Cursor<'a> {
-    rest: &'a [u8],
+    bytes: &'a [u8],
     offset: usize,
 }
 
 impl<'a> Cursor<'a> {
-    const fn new(bytes: &'a [u8]) -> Self {
-        Self { rest: bytes, offset: 0 }
+    /// Reads the next `len` bytes with `parse`. If it refuses them, the error says what was `expected`.
+    fn take<T>(
+        &mut self,
+        len: usize,
+        expected: &'static str,
+        parse: impl FnOnce(&'a [u8]) -> Option<T>,
+    ) -> Result<T, EntryError> {
+        let offset = self.offset;
+        self.offset += len;
+        let value = self.bytes.get(offset..self.offset).and_then(parse);
+        value.ok_or(EntryError::Unexpected { offset, expected })
     }
 
-    fn unexpected(&self, expected: &'static str) -> EntryError {
-        EntryError::Unexpected { offset: self.offset, expected }
-    }
-
-    fn advance(&mut self, rest: &'a [u8]) {
-        self.offset += self.rest.len() - rest.len();
-        self.rest = rest;
-    }
-
-    fn take(&mut self, len: usize, expected: &'static str) -> Result<&'a [u8], EntryError> {
-        let (taken, rest) = self.rest.split_at_checked(len).ok_or(self.unexpected(expected))?;
-        self.advance(rest);
-        Ok(taken)
+    /// Counts the next bytes, up to the first one that isn't allowed.
+    fn count(&self, is_allowed: impl Fn(u8) -> bool) -> usize {
+        self.bytes.iter().skip(self.offset).take_while(|byte| is_allowed(**byte)).count()
     }
 
     fn literal(&mut self, text: &'static str) -> Result<(), EntryError> {
-        match self.rest.strip_prefix(text.as_bytes()) {
-            Some(rest) => {
-                self.advance(rest);
-                Ok(())
-            }
-            None => Err(self.unexpected(text)),
-        }
-    }
-
-    fn end(&self) -> Result<(), EntryError> {
-        if self.rest.is_empty() { Ok(()) } else { Err(self.unexpected("the end of the entry")) }
+        self.take(text.len(), text, |bytes| (bytes == text.as_bytes()).then_some(()))
     }
 
     /// Reads a whole number from 1 to 2^53-1, without a sign or leading zeros.
     fn position(&mut self) -> Result<Position, EntryError> {
-        let error = self.unexpected(POSITION_RULE);
-        let mut value: u64 = 0;
-        let mut rest = self.rest;
-        while let [digit @ b'0'..=b'9', tail @ ..] = rest {
-            // Below 2^53 * 10 + 9, because the limit is checked after each digit.
-            value = value * 10 + u64::from(digit - b'0');
-            if value == 0 || value > MAX_INTEGER {
-                return Err(error);
-            }
-            rest = tail;
-        }
-        self.advance(rest);
-        Position::new(value).filter(|position| *position > Position::START).ok_or(error)
+        self.take(self.count(|byte| byte.is_ascii_digit()), POSITION_RULE, |digits| {
+            let number = decimal(str::from_utf8(digits).ok()?)?;
+            Position::new(number).filter(|position| *position > Position::START)
+        })
     }
 
     fn actor(&mut self) -> Result<&'a str, EntryError> {
-        let error = self.unexpected(ACTOR_RULE);
-        let len = self.rest.iter().take_while(|byte| can_be_in_actor(**byte)).count();
-        let actor = str::from_utf8(self.take(len, ACTOR_RULE)?).map_err(|_| error)?;
-        Entry::check_actor(actor).map_err(|_| error)?;
-        Ok(actor)
-    }
-
-    fn time(&mut self) -> Result<Timestamp, EntryError> {
-        const EXPECTED: &str = "a time such as 2026-11-22T17:18:00.000000Z";
-        let error = self.unexpected(EXPECTED);
-        Timestamp::from_text(self.take(Timestamp::TEXT_LEN, EXPECTED)?).map_err(|_| error)
+        self.take(self.count(can_be_in_actor), ACTOR_RULE, |bytes| {
+            str::from_utf8(bytes).ok().filter(|actor| Entry::check_actor(actor).is_ok())
+        })
     }
 
     fn hash(&mut self) -> Result<Digest, EntryError> {
-        const EXPECTED: &str = "64 lower-case hexadecimal digits";
-        let error = self.unexpected(EXPECTED);
-        Digest::from_hex(self.take(64, EXPECTED)?).map_err(|_| error)
+        self.take(64, "64 lower-case hexadecimal digits", |digits| Digest::from_hex(digits).ok())
     }
 }

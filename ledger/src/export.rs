@@ -78,10 +78,6 @@ impl<R: BufRead> Reader<R> {
         Self { input, line: 0 }
     }
 
-    pub fn into_inner(self) -> R {
-        self.input
-    }
-
     /// Replaces `pair` with the next entry and payload. Returns `false` at the end of the file.
     pub fn read(&mut self, pair: &mut Pair) -> Result<bool, ExportError> {
         if !self.read_line(&mut pair.entry, ENTRY_LIMIT)? {
@@ -104,17 +100,11 @@ impl<R: BufRead> Reader<R> {
         if read == 0 {
             return Ok(false);
         }
-        if line_bytes.pop_if(|last| *last == b'\n').is_some() {
-            return if line_bytes.len() > limit {
-                Err(ExportError::TooLong { line, limit })
-            } else {
-                Ok(true)
-            };
-        }
+        let has_newline = line_bytes.pop_if(|last| *last == b'\n').is_some();
         if line_bytes.len() > limit {
             return Err(ExportError::TooLong { line, limit });
         }
-        Err(ExportError::Truncated { line })
+        if has_newline { Ok(true) } else { Err(ExportError::Truncated { line }) }
     }
 }
 

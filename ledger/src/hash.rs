@@ -44,18 +44,6 @@ impl Digest {
         &self.0
     }
 
-    /// The text form, without an allocation.
-    pub fn to_hex(&self) -> [u8; 64] {
-        let mut text = [0; 64];
-        for (pair, byte) in text.chunks_exact_mut(2).zip(self.0) {
-            if let [high, low] = pair {
-                *high = digit(byte >> 4);
-                *low = digit(byte & 0x0f);
-            }
-        }
-        text
-    }
-
     pub fn from_hex(text: &[u8]) -> Result<Self, DigestError> {
         if text.len() != 64 {
             return Err(DigestError);
@@ -82,10 +70,6 @@ pub fn node_hash(left: Digest, right: Digest) -> Digest {
 pub fn record_commitment(record: &[u8]) -> Digest {
     let tag = Sha256::digest(b"strongroom/record");
     Digest(Sha256::new().chain_update(tag).chain_update(tag).chain_update(record).finalize().into())
-}
-
-fn digit(nibble: u8) -> u8 {
-    DIGITS.get(usize::from(nibble)).copied().unwrap_or(b'0')
 }
 
 /// The value of each hexadecimal digit, and 0xff for other bytes. A table, because after hashing
@@ -123,7 +107,9 @@ fn digit_value(digit: u8) -> u8 {
 
 impl fmt::Display for Digest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_hex().iter().try_for_each(|digit| fmt::Write::write_char(out, char::from(*digit)))
+        // Two large numbers are printed much faster than 32 bytes.
+        let (halves, _) = self.0.as_chunks();
+        halves.iter().try_for_each(|half| write!(out, "{:032x}", u128::from_be_bytes(*half)))
     }
 }
 

@@ -73,7 +73,7 @@ pub use position::{Position, PositionError};
 pub use receipt::{CheckedReceipt, RECEIPT_LIMIT, Receipt, ReceiptError, UnprovenReceipt};
 pub use signing::{SEED_BYTES, SignError, WitnessKey};
 pub use timestamp::{Timestamp, TimestampError};
-pub use tree::{Frontier, ProofError, Tile, TileHashes, Tiles, TreeHead};
+pub use tree::{Frontier, ProofError, Tile, Tiles, TreeHead};
 pub use verifier_key::{
     KEY_NAME_LIMIT, KeyAlgorithm, KeyError, KeyName, KeyNameError, VerifierKey, WrongSignature,
 };

@@ -30,7 +30,7 @@ impl Timestamp {
     /// 9999-12-31T23:59:59.999999Z.
     pub const MAX: Self = Self(253_402_300_799_999_999);
     /// In bytes.
-    pub const TEXT_LEN: usize = 27;
+    pub(crate) const TEXT_LEN: usize = 27;
 
     /// Later times than [`Timestamp::MAX`] become [`Timestamp::MAX`].
     pub const fn from_micros(micros: u64) -> Self {
@@ -47,29 +47,8 @@ impl Timestamp {
         Self::from_micros(self.0.saturating_add(seconds.saturating_mul(MICROS_PER_SECOND)))
     }
 
-    /// The text form, without an allocation.
-    pub fn to_text(self) -> [u8; Self::TEXT_LEN] {
-        let seconds = self.0 / MICROS_PER_SECOND;
-        let (year, month, day) = date_of(seconds / SECONDS_PER_DAY);
-        let second_of_day = seconds % SECONDS_PER_DAY;
-        let mut text = *b"0000-00-00T00:00:00.000000Z";
-        let parts = [
-            (0, 4, year),
-            (5, 2, month),
-            (8, 2, day),
-            (11, 2, second_of_day / 3600),
-            (14, 2, second_of_day / 60 % 60),
-            (17, 2, second_of_day % 60),
-            (20, 6, self.0 % MICROS_PER_SECOND),
-        ];
-        for (start, width, value) in parts {
-            write_digits(text.get_mut(start..start + width).unwrap_or_default(), value);
-        }
-        text
-    }
-
-    /// Accepts only what [`Timestamp::to_text`] writes.
-    pub fn from_text(text: &[u8]) -> Result<Self, TimestampError> {
+    /// Accepts only what `Display` prints.
+    pub(crate) fn from_text(text: &[u8]) -> Result<Self, TimestampError> {
         let text: &[u8; Self::TEXT_LEN] = text.try_into().map_err(|_| TimestampError)?;
         let separators =
             [(4, b'-'), (7, b'-'), (10, b'T'), (13, b':'), (16, b':'), (19, b'.'), (26, b'Z')];
@@ -102,13 +81,6 @@ fn digits(text: &[u8]) -> Option<u64> {
     text.iter().try_fold(0, |value, byte| {
         byte.is_ascii_digit().then(|| value * 10 + u64::from(byte - b'0'))
     })
-}
-
-fn write_digits(text: &mut [u8], mut value: u64) {
-    for byte in text.iter_mut().rev() {
-        *byte = b'0' + u8::try_from(value % 10).unwrap_or(0);
-        value /= 10;
-    }
 }
 
 fn is_leap(year: u64) -> bool {
@@ -153,7 +125,13 @@ fn date_of(days_since_epoch: u64) -> (u64, u64, u64) {
 
 impl fmt::Display for Timestamp {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.to_text().iter().try_for_each(|byte| fmt::Write::write_char(out, char::from(*byte)))
+        let seconds = self.0 / MICROS_PER_SECOND;
+        let (year, month, day) = date_of(seconds / SECONDS_PER_DAY);
+        let hour = seconds / 3600 % 24;
+        let minute = seconds / 60 % 60;
+        let second = seconds % 60;
+        let micros = self.0 % MICROS_PER_SECOND;
+        write!(out, "{year:04}-{month:02}-{day:02}T{hour:02}:{minute:02}:{second:02}.{micros:06}Z")
     }
 }
 

@@ -1,7 +1,7 @@
 //! The format of the log, byte by byte. Never regenerate these files to make a test pass.
 //!
 //! `golden/log.jsonl` is an export with five entries, and `leaves.txt` has their leaves. The program
-//! `golden/make_log.py` created both from the description in `docs/audit/proofs.md`.
+//! `golden/make_log.py` created both from the description in `docs/audit/formats.md`.
 
 #![allow(
     clippy::unwrap_used,

@@ -101,6 +101,20 @@ impl Column {
         Self { example, ..Self::new(Kind::Text, name, description) }
     }
 
+    pub const fn asset(name: &'static str, description: &'static str) -> Self {
+        Self::text(name, "litecoin-regtest/ltc", description)
+    }
+
+    pub const fn address(name: &'static str, description: &'static str) -> Self {
+        Self::text(name, "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", description)
+    }
+
+    /// A hash, or a key of the same length, in hex.
+    pub const fn hash(name: &'static str, description: &'static str) -> Self {
+        let example = "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08";
+        Self::text(name, example, description)
+    }
+
     pub const fn amount(name: &'static str, description: &'static str) -> Self {
         Self::new(Kind::Amount, name, description)
     }

@@ -1,6 +1,5 @@
 //! Errors of the read model.
 
-use std::fmt;
 use strongroom_domain::{Position, UnreadableEntry};
 use strongroom_store::{ReadError, ReadOnlyError};
 
@@ -87,19 +86,12 @@ pub enum RunError {
 
 /// The read model didn't reach a position in time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "the reports are being brought up to date, and have {reached} of {wanted} log entries ({} %): \
+     try again later",
+    reached.saturating_mul(100).checked_div(*wanted).unwrap_or_default()
+)]
 pub struct Behind {
     pub wanted: u64,
     pub reached: u64,
-}
-
-impl fmt::Display for Behind {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { wanted, reached } = self;
-        let percent = reached.saturating_mul(100).checked_div(*wanted).unwrap_or_default();
-        write!(
-            f,
-            "the reports are being brought up to date, and have {reached} of {wanted} log entries \
-             ({percent} %): try again later"
-        )
-    }
 }

@@ -8,7 +8,8 @@
 //! use std::{sync::Arc, time::Duration};
 //! # use strongroom_ledger::export::Reader;
 //! use strongroom_projections::{Filter, Page, Projections, SIGNERS};
-//! # use strongroom_store::{Append, AppendLog as _, MemoryLog};
+//! # use strongroom_store::{Append, AppendLog as _};
+//! # use strongroom_test_log::MemoryLog;
 //! use tokio::time::Instant;
 //!
 //! # #[tokio::main]

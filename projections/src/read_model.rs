@@ -9,6 +9,7 @@ use crate::{
     view::View,
 };
 use rusqlite::Connection;
+use std::convert::Infallible;
 use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -50,11 +51,6 @@ impl Projections {
         *self.applied_head.borrow()
     }
 
-    /// Changes after every batch of entries.
-    pub fn heads(&self) -> watch::Receiver<Head> {
-        self.applied_head.subscribe()
-    }
-
     /// Waits until the reports contain the entry at `position`.
     pub async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
         let mut heads = self.applied_head.subscribe();
@@ -71,7 +67,7 @@ impl Projections {
         &self,
         query: impl FnOnce(&View<'_>) -> Result<T, QueryError>,
     ) -> Result<T, QueryError> {
-        self.readers.with(|reader| reader.view(query))
+        self.readers.take()?.view(query)
     }
 
     /// Reads one snapshot, on a thread that may block.
@@ -81,19 +77,9 @@ impl Projections {
         F: FnOnce(&View<'_>) -> Result<T, QueryError> + Send + 'static,
     {
         let readers = Arc::clone(&self.readers);
-        tokio::task::spawn_blocking(move || readers.with(|reader| reader.view(query)))
+        tokio::task::spawn_blocking(move || readers.take()?.view(query))
             .await
             .unwrap_or(Err(QueryError::Closed))
-    }
-
-    /// Applies all entries or none. They must follow the head.
-    async fn apply(&self, entries: Vec<Entry>) -> Result<Head, RunError> {
-        self.write(move |db| apply::batch(db, &entries)).await
-    }
-
-    /// Returns the head once all writes have ended, including those of a dropped [`Self::run`].
-    async fn head_after_writes(&self) -> Result<Head, RunError> {
-        self.write(|db| Ok(apply::head(db)?)).await
     }
 
     /// Removes all rows.
@@ -119,44 +105,31 @@ impl Projections {
         });
         written.await.unwrap_or(Err(RunError::Closed))
     }
-}
 
-impl Projections {
     /// Applies the whole log, and then new entries, until the log is closed (`Ok`) or there is a
     /// permanent error. Only one call may run at a time. Dropping the future loses nothing.
     pub async fn run(&self, log: Arc<dyn ReadLog>) -> Result<(), RunError> {
-        let head = loop {
-            match self.matching_head(&*log).await {
-                Err(RunError::Log(ReadError::Unavailable { reason })) => {
-                    tracing::warn!(
-                        reason,
-                        "the read model waits, because the log can't be read now"
-                    );
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
-                head => break head?,
-            }
-        };
-        let next = head.position.next();
-        let mut entries = log.subscribe(next.unwrap_or(Position::LAST));
         loop {
-            let batch = match entries.next_batch().await {
-                Ok(batch) => batch,
-                Err(ReadError::Closed) => return Ok(()),
-                Err(ReadError::Unavailable { reason }) => {
-                    tracing::warn!(
-                        reason,
-                        "the read model waits, because the log can't be read now"
-                    );
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                    continue;
-                }
-                Err(error @ (ReadError::Corrupt { .. } | ReadError::Chain(_))) => {
-                    return Err(error.into());
-                }
-            };
+            let Err(error) = self.follow(&log).await;
+            if let RunError::Log(ReadError::Unavailable { reason }) = &error {
+                tracing::warn!(reason, "the read model waits, because the log can't be read now");
+                tokio::time::sleep(RETRY_INTERVAL).await;
+            } else if matches!(error, RunError::Log(ReadError::Closed)) {
+                return Ok(());
+            } else {
+                return Err(error);
+            }
+        }
+    }
+
+    /// Applies the entries after the head, until the first error.
+    async fn follow(&self, log: &Arc<dyn ReadLog>) -> Result<Infallible, RunError> {
+        let next = self.matching_head(&**log).await?.position.next();
+        let mut subscription = Arc::clone(log).subscribe(next.unwrap_or(Position::LAST));
+        loop {
+            let batch = subscription.next_batch().await?;
             let entries = batch.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
-            let head = self.apply(entries).await?;
+            let head = self.write(move |db| apply::batch(db, &entries)).await?;
             tracing::debug!(position = %head.position, "applied entries to the read model");
         }
     }
@@ -164,7 +137,8 @@ impl Projections {
     /// Returns the last applied entry if this log contains it. Otherwise the read model is of another log, and is
     /// emptied.
     async fn matching_head(&self, log: &dyn ReadLog) -> Result<Head, RunError> {
-        let head = self.head_after_writes().await?;
+        // This waits for all writes, including those of a dropped `run`.
+        let head = self.write(|db| Ok(apply::head(db)?)).await?;
         if head.position == Position::START {
             return Ok(head);
         }

@@ -45,24 +45,17 @@ impl Pool {
         Ok(Self { connections, next_wait: AtomicUsize::new(0) })
     }
 
-    pub(crate) fn with<T>(
-        &self,
-        work: impl FnOnce(&ReadOnly) -> Result<T, QueryError>,
-    ) -> Result<T, QueryError> {
-        work(&*self.take().ok_or(QueryError::Closed)?)
-    }
-
     /// Returns a free connection, or waits for one of them.
-    fn take(&self) -> Option<MutexGuard<'_, ReadOnly>> {
+    pub(crate) fn take(&self) -> Result<MutexGuard<'_, ReadOnly>, QueryError> {
         for connection in &self.connections {
             match connection.try_lock() {
-                Ok(free) => return Some(free),
-                Err(TryLockError::Poisoned(poisoned)) => return Some(poisoned.into_inner()),
+                Ok(free) => return Ok(free),
+                Err(TryLockError::Poisoned(poisoned)) => return Ok(poisoned.into_inner()),
                 Err(TryLockError::WouldBlock) => {}
             }
         }
         let index = self.next_wait.fetch_add(1, Ordering::Relaxed) % self.connections.len().max(1);
-        let connection = self.connections.get(index)?;
-        Some(connection.lock().unwrap_or_else(PoisonError::into_inner))
+        let connection = self.connections.get(index).ok_or(QueryError::Closed)?;
+        Ok(connection.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }

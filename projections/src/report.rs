@@ -3,9 +3,12 @@
 
 use crate::{Column, Kind, Row, error::FoldError, search};
 use rusqlite::{Connection, params_from_iter, types::Value as Cell};
-use serde_json::Value;
+use serde_json::{Value, json};
 use std::fmt::{Display, Write as _};
-use strongroom_domain::{Command, Event, Head, Position, Stream, Timestamp};
+use strongroom_domain::{
+    Command, Event, Head, Position, Stream, Timestamp,
+    labels::{LabelEvent, Labelled},
+};
 
 pub struct Report {
     /// The name of its table.
@@ -59,6 +62,14 @@ pub struct LoggedEvent<'a> {
     pub number: usize,
     pub stream: Stream,
     pub event: &'a Event,
+}
+
+impl LoggedEvent<'_> {
+    /// Returns what got a new label, and the change of its row.
+    pub(crate) fn new_label(&self) -> Option<(Labelled, Value)> {
+        let Event::Label(LabelEvent::LabelChanged(changed)) = self.event else { return None };
+        Some((changed.labelled, json!({ "label": changed.label })))
+    }
 }
 
 impl Report {
@@ -204,7 +215,7 @@ impl<'a> Rows<'a> {
         key: &[&dyn Display],
         change: impl FnOnce(&mut Row) -> Option<()>,
     ) -> Result<(), FoldError> {
-        let before = self.find(key)?.ok_or_else(|| self.missing(key))?;
+        let before = self.get(key)?;
         let mut after = before.clone();
         if change(&mut after).is_none() {
             let reason = format!("the event doesn't fit {} {}", self.report.row, describe_key(key));
@@ -229,6 +240,11 @@ impl<'a> Rows<'a> {
     /// Reads a row, if it exists.
     pub fn find(&self, key: &[&dyn Display]) -> Result<Option<Row>, FoldError> {
         self.read(&self.report.key_condition(), text_cells(key))
+    }
+
+    /// Reads a row, which must exist.
+    pub fn get(&self, key: &[&dyn Display]) -> Result<Row, FoldError> {
+        self.find(key)?.ok_or_else(|| self.missing(key))
     }
 
     /// Reads the newest row that has this value in a filterable column.

@@ -13,6 +13,11 @@ static NULL: Value = Value::Null;
 pub struct Row(pub Map<String, Value>);
 
 impl Row {
+    /// Returns the fields of a JSON object. Any other value has none.
+    pub fn of(object: &Value) -> Self {
+        Self(object.as_object().cloned().unwrap_or_default())
+    }
+
     /// Returns JSON's null for a column that the row doesn't have.
     pub fn get(&self, column: &str) -> &Value {
         self.0.get(column).unwrap_or(&NULL)
@@ -21,6 +26,16 @@ impl Row {
     /// Returns an empty text if the column contains none.
     pub fn text(&self, column: &str) -> &str {
         self.get(column).as_str().unwrap_or_default()
+    }
+
+    /// Returns the texts in a column that contains a list.
+    pub fn texts(&self, column: &str) -> Vec<&str> {
+        self.get(column).as_array().into_iter().flatten().filter_map(Value::as_str).collect()
+    }
+
+    /// Returns the objects in a column that contains a list.
+    pub fn rows(&self, column: &str) -> Vec<Self> {
+        self.get(column).as_array().into_iter().flatten().map(Self::of).collect()
     }
 
     /// The position of the log entry that created the row.

@@ -20,7 +20,7 @@ INSERT INTO head VALUES (1, 0, '000000000000000000000000000000000000000000000000
 /// Opens the file at `path` for writing. Creates it if it doesn't exist or if another build wrote
 /// it.
 pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
-    let db = connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE)?;
+    let mut db = connect(path)?;
     match format(&db, path)? {
         Some(FORMAT) => return Ok(db),
         Some(other_format) => {
@@ -31,12 +31,12 @@ pub(crate) fn writer(path: &Path) -> Result<Connection, OpenError> {
             );
             drop(db);
             remove(path)?;
-            let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_CREATE;
-            create_tables(&connect(path, flags)?)?;
+            db = connect(path)?;
         }
-        None => create_tables(&db)?,
+        None => {}
     }
-    connect(path, OpenFlags::SQLITE_OPEN_READ_WRITE)
+    create_tables(&db)?;
+    Ok(db)
 }
 
 /// Makes a read model that is gone once it is closed.
@@ -59,8 +59,9 @@ pub(crate) fn reader(path: &Path) -> Result<Connection, OpenError> {
     }
 }
 
-fn connect(path: &Path, access: OpenFlags) -> Result<Connection, OpenError> {
-    let mut db = Connection::open_with_flags(path, access | OpenFlags::SQLITE_OPEN_NO_MUTEX)?;
+fn connect(path: &Path) -> Result<Connection, OpenError> {
+    let mut db =
+        Connection::open_with_flags(path, OpenFlags::default() - OpenFlags::SQLITE_OPEN_URI)?;
     // Somebody who looks at the file can lock it. Reports wait, because the server stops if they can't be written.
     // SQLite only waits if a transaction begins as one that writes.
     db.busy_timeout(Duration::from_mins(1))?;

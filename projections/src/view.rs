@@ -156,11 +156,8 @@ impl<'a> View<'a> {
             values.extend(narrowing.values.iter().cloned().chain(part_values));
             // Writing to a String doesn't fail.
             let _ = write!(condition, "{part} LIMIT {left}");
-            rows.extend(
-                self.with_step_limit(MAX_THOUSAND_STEPS, || {
-                    self.select(report, &condition, values)
-                })?,
-            );
+            let select = || self.select(report, &condition, values);
+            rows.extend(self.with_step_limit(MAX_THOUSAND_STEPS, select)?);
         }
         let next = page.cut(&mut rows, |(number, _)| *number);
         Ok((rows.into_iter().map(|(_, row)| row).collect(), next))
@@ -198,7 +195,7 @@ impl<'a> View<'a> {
 
     /// Returns the numbers of the last row before these days, and of the last row up to their end. The log's times never
     /// go back, so days are a range of rows.
-    pub(crate) fn rows_of_days(
+    fn rows_of_days(
         &self,
         report: &Report,
         first_day: Option<Date>,
@@ -369,25 +366,12 @@ impl<'a> View<'a> {
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
         for column in report.columns {
-            let value = match column.kind {
-                Kind::Rows(others) => {
-                    let key = report.key.first().copied().unwrap_or_default();
-                    let rows = self.matching(others, key, &[row.text(key).to_owned()])?;
-                    rows.into_iter().map(|row| Value::Object(row.0)).collect()
-                }
-                Kind::Id
-                | Kind::Ids
-                | Kind::Text
-                | Kind::Amount
-                | Kind::Time
-                | Kind::Integer
-                | Kind::Boolean
-                | Kind::OneOf(_)
-                | Kind::Json
-                | Kind::Object(_)
-                | Kind::Objects(_) => {
-                    column.to_json(stored.get(column.name)?).map_err(QueryError::Damaged)?
-                }
+            let value = if let Kind::Rows(others) = column.kind {
+                let key = report.key.first().copied().unwrap_or_default();
+                let rows = self.matching(others, key, &[row.text(key).to_owned()])?;
+                rows.into_iter().map(|row| Value::Object(row.0)).collect()
+            } else {
+                column.to_json(stored.get(column.name)?).map_err(QueryError::Damaged)?
             };
             row.set(column.name, value);
         }
@@ -485,19 +469,18 @@ fn add_conditions(
         let _ = write!(sql, " AND [{name}] = ?");
     }
     let Some(clients) = &filter.clients else { return Ok(values) };
-    let of_clients = match report.owner {
-        Some(Owner::Client) => " AND client IN (SELECT value FROM json_each(?))",
-        Some(Owner::Account) => {
+    // What belongs to no client is only for callers who may see all of them.
+    let Some(owner) = report.owner else {
+        sql.push_str(" AND FALSE");
+        return Ok(values);
+    };
+    sql.push_str(match owner {
+        Owner::Client => " AND client IN (SELECT value FROM json_each(?))",
+        Owner::Account => {
             " AND account IN (SELECT account FROM accounts
               WHERE client IN (SELECT value FROM json_each(?)))"
         }
-        // What belongs to no client is only for callers who may see all of them.
-        None => {
-            sql.push_str(" AND FALSE");
-            return Ok(values);
-        }
-    };
-    sql.push_str(of_clients);
+    });
     let clients: Vec<_> = clients.iter().map(ToString::to_string).collect();
     values.push(Cell::Text(Value::from(clients).to_string()));
     Ok(values)

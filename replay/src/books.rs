@@ -58,34 +58,16 @@ impl Books {
             return self.book_sweep(state, position, swept);
         }
         let Stream::Account(id) = recorded_event.stream else { return Ok(()) };
-        let (asset, entries) = match recorded_event.event {
-            Event::Account(AccountEvent::Posted(posted)) => (posted.asset, &posted.entries),
-            Event::Account(AccountEvent::HoldPosted(posted)) => (posted.asset, &posted.entries),
-            Event::Account(
-                AccountEvent::Opened(_)
-                | AccountEvent::Restricted(_)
-                | AccountEvent::HoldPlaced(_)
-                | AccountEvent::HoldRaised(_)
-                | AccountEvent::HoldVoided(_)
-                | AccountEvent::NameRequested(_),
-            )
-            | Event::Charter(_)
-            | Event::Proposal(_)
-            | Event::Wallet(_)
-            | Event::Transfer(_)
-            | Event::Deposit(_)
-            | Event::Key(_)
-            | Event::Signer(_)
-            | Event::Freeze(_)
-            | Event::Price(_)
-            | Event::Clearance(_)
-            | Event::List(_)
-            | Event::Client(_)
-            | Event::Counterparty(_)
-            | Event::Subject(_)
-            | Event::Reconciliation(_)
-            | Event::Reserves(_)
-            | Event::Label(_) => return Ok(()),
+        let Event::Account(event) = recorded_event.event else { return Ok(()) };
+        let (asset, entries) = match event {
+            AccountEvent::Posted(posted) => (posted.asset, &posted.entries),
+            AccountEvent::HoldPosted(posted) => (posted.asset, &posted.entries),
+            AccountEvent::Opened(_)
+            | AccountEvent::Restricted(_)
+            | AccountEvent::HoldPlaced(_)
+            | AccountEvent::HoldRaised(_)
+            | AccountEvent::HoldVoided(_)
+            | AccountEvent::NameRequested(_) => return Ok(()),
         };
         let unbalanced = |message: String| Finding::at(Fault::Unbalanced, position, message);
         let claim = state.accounts.get(&id).and_then(|account| account.claim().ok());

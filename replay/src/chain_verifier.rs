@@ -44,7 +44,7 @@ pub struct Resumed {
 
 /// Verifies the chain and tree of a log.
 #[derive(Clone, Debug)]
-pub struct ChainVerifier {
+pub(crate) struct ChainVerifier {
     expected: Expected,
     chain: Chain,
     tree: Frontier,
@@ -70,7 +70,7 @@ pub(crate) trait Checker {
 }
 
 impl ChainVerifier {
-    pub fn new(expected: Expected) -> Self {
+    pub(crate) fn new(expected: Expected) -> Self {
         Self {
             expected,
             chain: Chain::start(),
@@ -81,22 +81,18 @@ impl ChainVerifier {
     }
 
     /// The last valid entry.
-    pub const fn head(&self) -> Head {
+    pub(crate) const fn head(&self) -> Head {
         self.chain.head()
     }
 
     /// The tree over all valid entries.
-    pub fn tree(&self) -> TreeHead {
+    pub(crate) fn tree(&self) -> TreeHead {
         self.tree.head()
     }
 
     /// The log's name after the entries so far. `None` if entry 1 is not a charter.
-    pub fn origin(&self) -> Option<Origin> {
+    pub(crate) fn origin(&self) -> Option<Origin> {
         self.name.origin()
-    }
-
-    pub const fn expected(&self) -> &Expected {
-        &self.expected
     }
 
     /// Checks the last entry against what the auditor knows from elsewhere.
@@ -105,7 +101,8 @@ impl ChainVerifier {
         if let Some(expected) = self.expected.genesis.filter(|pinned| *pinned != leaf)
             && position.get() == 1
         {
-            return Err(Finding::genesis(expected, leaf));
+            let message = format!("entry 1 has leaf {leaf}, but --genesis says {expected}");
+            return Err(Finding::at(Fault::OtherGenesis, position, message));
         }
         if let Some(pinned) = self.expected.head
             && pinned.position == position

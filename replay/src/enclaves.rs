@@ -3,9 +3,9 @@
 
 use crate::{
     chain_verifier::Expected,
-    finding::{Fault, Finding},
+    finding::Finding,
     source::Source,
-    verifier::{Verifier, walk_all},
+    verifier::{CheckedEntry, walk},
 };
 use dcap_qvl::{QuoteCollateralV3, verify::QuoteVerifier};
 use serde::Serialize;
@@ -58,13 +58,9 @@ impl Collateral {
     pub fn read(paths: &[impl AsRef<Path>], now_s: u64) -> Result<Self, Finding> {
         let mut files = Vec::new();
         for path in paths.iter().map(AsRef::<Path>::as_ref) {
-            let unreadable = |reason: String| {
-                let message = format!("can't read the collateral {}: {reason}", path.display());
-                Finding::of(Fault::Unreadable, message)
-            };
-            let json = std::fs::read(path).map_err(|error| unreadable(error.to_string()))?;
-            let mut file: QuoteCollateralV3 =
-                serde_json::from_slice(&json).map_err(|error| unreadable(error.to_string()))?;
+            let json = std::fs::read(path).map_err(|error| Finding::io(path, error))?;
+            let mut file: QuoteCollateralV3 = serde_json::from_slice(&json)
+                .map_err(|error| Finding::io(path, format!("this is not collateral: {error}")))?;
             // Each proof has its machine's certificate. With one here, the file would fit only that machine.
             file.pck_certificate_chain = None;
             files.push(file);
@@ -117,22 +113,17 @@ pub fn enclaves(
     collateral: &Collateral,
     source: Source,
     expected: Expected,
-    mut progress: impl FnMut(u64),
 ) -> Result<Vec<EnclaveCheck>, Finding> {
     let mut checks = Vec::new();
-    walk_all(source, &mut Verifier::new(expected), |checked| {
-        let position = checked.recorded.head.position.get();
-        progress(position);
+    let check_entry = |checked: CheckedEntry<'_>| {
         for (stream, event) in &checked.recorded.events {
             let Stream::Signer(signer) = stream else { continue };
             let Event::Signer(SignerEvent::Reached(reached)) = event else { continue };
-            let charter = checked.verifier.state().charter.in_force();
-            let charter = charter
-                .map_err(|refusal| Finding::at(Fault::Violation, position, refusal.to_string()))?;
+            let charter = checked.verifier.charter()?;
             let report = &reached.report;
             let text = statement::program(charter.log, *signer, &report.running, report.at);
             checks.push(EnclaveCheck {
-                position,
+                position: checked.position(),
                 signer: *signer,
                 program: report.running.program,
                 quote: report.enclave.clone(),
@@ -140,7 +131,8 @@ pub fn enclaves(
             });
         }
         Ok(())
-    })?;
+    };
+    walk(source, expected, |_| false, check_entry)?;
     Ok(checks)
 }
 

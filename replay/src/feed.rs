@@ -2,13 +2,15 @@
 //! the caller can check an entry only after those before it. Only a few batches are in memory at a time.
 
 use crate::{
+    finding::Finding,
     prepared::{Depth, Prepared, Raw},
-    source::{Source, SourceError},
+    source::Source,
 };
+use indicatif::ProgressBar;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
 use std::thread::JoinHandle;
-use strongroom_ledger::{Head, export::Pair};
+use strongroom_ledger::export::Pair;
 
 /// A batch ends after this many bytes or entries. This is enough to make the cost of passing it on
 /// negligible.
@@ -18,14 +20,14 @@ const BATCH_ENTRIES: usize = 512;
 const MAX_QUEUED_BATCHES: usize = 2;
 
 /// A batch, or `None` at the end. Without `None`, the thread ended unexpectedly.
-type BatchResult<T> = Result<Option<VecDeque<T>>, SourceError>;
+type BatchResult<T> = Result<Option<VecDeque<T>>, Finding>;
 
 /// Entries that are ready to be checked.
 pub(crate) enum Feed<'a> {
     /// Reads one entry at a time on the caller's thread, and none ahead.
-    Direct(&'a mut Source, Depth),
+    Direct(&'a mut Source),
     /// Reads ahead on other threads.
-    Threads(Threads),
+    Threads(Box<Threads>),
 }
 
 /// A reader and its workers. Worker *n* modulo their number gets batch *n*, so the batches needn't
@@ -40,6 +42,7 @@ pub(crate) struct Threads {
     ended: bool,
     reader: Option<JoinHandle<Source>>,
     source: Option<Source>,
+    progress: ProgressBar,
 }
 
 impl Feed<'_> {
@@ -54,9 +57,10 @@ impl Feed<'_> {
             worker_inputs.push(input);
             workers.push(prepared);
         }
+        let progress = source.progress.clone();
         let (to_reader, checked_pairs) = channel();
         let reader = Some(std::thread::spawn(move || read(source, &worker_inputs, &checked_pairs)));
-        Feed::Threads(Threads {
+        Feed::Threads(Box::new(Threads {
             workers,
             next_worker: 0,
             batch: VecDeque::new(),
@@ -65,7 +69,8 @@ impl Feed<'_> {
             ended: false,
             reader,
             source: None,
-        })
+            progress,
+        }))
     }
 
     /// Returns the memory of an entry to the reader's thread. If one thread allocates and another
@@ -81,35 +86,38 @@ impl Feed<'_> {
     }
 
     /// Returns the next entry, or `None` at the end.
-    pub(crate) fn next(&mut self) -> Result<Option<Prepared>, SourceError> {
+    pub(crate) fn next(&mut self) -> Result<Option<Prepared>, Finding> {
         match self {
-            Self::Direct(source, depth) => Ok(source.read()?.map(|raw| Prepared::of(raw, *depth))),
+            Self::Direct(source) => Ok(source.read()?.map(|raw| Prepared::of(raw, Depth::Rules))),
             Self::Threads(threads) => threads.next(),
         }
     }
 
-    /// See [`Source::claimed_heads`]. Call it only at the end, because it ends the other threads.
-    pub(crate) fn claimed_heads(&mut self) -> Result<Option<(Head, Head)>, SourceError> {
+    /// Returns the source. Call it only at the end, because it ends the other threads.
+    pub(crate) fn source(&mut self) -> Result<&mut Source, Finding> {
         match self {
-            Self::Direct(source, _) => source.claimed_heads(),
-            Self::Threads(threads) => threads.source()?.claimed_heads(),
-        }
-    }
-
-    /// The source, after all entries were read.
-    pub(crate) fn source(&mut self) -> Result<&Source, SourceError> {
-        match self {
-            Self::Direct(source, _) => Ok(source),
-            Self::Threads(threads) => threads.source().map(|source| &*source),
+            Self::Direct(source) => Ok(source),
+            Self::Threads(threads) => threads.source(),
         }
     }
 }
 
+fn thread_ended() -> Finding {
+    Finding::unreadable("the thread that reads the source ended unexpectedly")
+}
+
+/// After a fault the reader's thread may still have the source, but its bar must not stay above the result.
+impl Drop for Threads {
+    fn drop(&mut self) {
+        self.progress.finish_and_clear();
+    }
+}
+
 impl Threads {
-    fn next(&mut self) -> Result<Option<Prepared>, SourceError> {
+    fn next(&mut self) -> Result<Option<Prepared>, Finding> {
         while self.batch.is_empty() && !self.ended {
-            let worker = self.workers.get(self.next_worker).ok_or(SourceError::Ended)?;
-            let batch = worker.recv().map_err(|_| SourceError::Ended)?;
+            let worker = self.workers.get(self.next_worker).ok_or_else(thread_ended)?;
+            let batch = worker.recv().map_err(|_| thread_ended())?;
             self.next_worker =
                 self.next_worker.saturating_add(1).checked_rem(self.workers.len()).unwrap_or(0);
             match batch? {
@@ -121,13 +129,13 @@ impl Threads {
     }
 
     /// Ends the reader's thread, and gets the source back.
-    fn source(&mut self) -> Result<&mut Source, SourceError> {
+    fn source(&mut self) -> Result<&mut Source, Finding> {
         if let Some(reader) = self.reader.take() {
             // Without receivers, the workers end, and then the reader.
             self.workers.clear();
             self.source = reader.join().ok();
         }
-        self.source.as_mut().ok_or(SourceError::Ended)
+        self.source.as_mut().ok_or_else(thread_ended)
     }
 }
 
@@ -156,7 +164,7 @@ fn read(
 }
 
 /// Reads a batch. If nothing follows, also returns why: the source has ended, or there was an error.
-fn read_batch(source: &mut Source) -> (VecDeque<Raw>, Option<Result<(), SourceError>>) {
+fn read_batch(source: &mut Source) -> (VecDeque<Raw>, Option<Result<(), Finding>>) {
     let mut batch = VecDeque::with_capacity(BATCH_ENTRIES);
     let mut bytes = 0_usize;
     while bytes < BATCH_BYTES && batch.len() < BATCH_ENTRIES {

@@ -1,8 +1,11 @@
 //! What can be wrong with a log. Each kind has its own exit code, so that scripts can distinguish
 //! them.
 
-use strongroom_domain::{DecodeError, Rule, Unreadable, UnreadableEntry, audit::Violation};
-use strongroom_ledger::{ChainError, Digest, Head, Position};
+use std::{fmt::Display, path::Path};
+use strongroom_domain::{
+    DecodeError, Refusal, Rule, Unreadable, UnreadableEntry, audit::Violation,
+};
+use strongroom_ledger::{ChainError, Head, export::ExportError};
 
 macro_rules! faults {
     ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal, $meaning:literal;)*) => {
@@ -55,7 +58,7 @@ faults! {
     BadRecord = 29, "bad-record", "a disclosed record isn't one on which the log relies (records)";
     Differs = 30, "differs", "the read model differs from the log (compare)";
     Prefix = 31, "prefix", "one log is the beginning of the other (diff)";
-    Parted = 32, "parted", "the logs differ from some entry on (diff)";
+    Diverged = 32, "diverged", "the logs differ from some entry on (diff)";
     BadEnclave = 33, "bad-enclave", "a proof of an enclave can't be verified (enclaves)";
 }
 
@@ -81,16 +84,49 @@ impl Finding {
         Self { fault, position: None, message: message.into() }
     }
 
-    pub(crate) fn truncated(head: Head, expected: impl std::fmt::Display) -> Self {
+    /// A fault of a file's content.
+    pub fn in_file(fault: Fault, path: &Path, reason: impl Display) -> Self {
+        Self::of(fault, format!("{}: {reason}", path.display()))
+    }
+
+    /// A file that can't be read or written.
+    pub fn io(path: &Path, reason: impl Display) -> Self {
+        Self::in_file(Fault::Unreadable, path, reason)
+    }
+
+    /// Something else that can't be read or written. The reason must name it.
+    pub fn unreadable(reason: impl Display) -> Self {
+        Self::of(Fault::Unreadable, reason.to_string())
+    }
+
+    /// Adds how many entries were read before the source failed.
+    #[must_use]
+    pub fn after(self, entries: u64) -> Self {
+        Self::at(self.fault, entries.saturating_add(1), format!("after entry {entries}: {self}"))
+    }
+
+    pub(crate) fn truncated(head: Head, expected: impl Display) -> Self {
         let position = head.position.get();
         let message =
             format!("the log ends at entry {position}, but expected {expected}: it was truncated");
         Self::at(Fault::Truncated, position, message)
     }
+}
 
-    pub(crate) fn genesis(expected: Digest, leaf: Digest) -> Self {
-        let message = format!("entry 1 has leaf {leaf}, but --genesis says {expected}");
-        Self::at(Fault::OtherGenesis, Position::FIRST, message)
+impl From<ExportError> for Finding {
+    fn from(error: ExportError) -> Self {
+        let fault = match error {
+            ExportError::Truncated { .. } => Fault::Truncated,
+            ExportError::TooLong { .. } | ExportError::Newline { .. } => Fault::Malformed,
+            ExportError::Io(_) => Fault::Unreadable,
+        };
+        Self::of(fault, error.to_string())
+    }
+}
+
+impl From<Refusal> for Finding {
+    fn from(refusal: Refusal) -> Self {
+        Self::of(Fault::Violation, refusal.to_string())
     }
 }
 
@@ -116,7 +152,9 @@ impl From<ChainError> for Finding {
 impl From<UnreadableEntry> for Finding {
     fn from(error: UnreadableEntry) -> Self {
         let fault = match &error.reason {
-            Unreadable::Event(DecodeError::Unknown { .. }) => Fault::UnknownVersion,
+            Unreadable::Event(DecodeError::Unknown { .. }) | Unreadable::Edition(_) => {
+                Fault::UnknownVersion
+            }
             // This is how `serde` reports a command that a newer program added.
             Unreadable::Command(error) if error.starts_with("unknown variant") => {
                 Fault::UnknownVersion

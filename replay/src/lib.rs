@@ -12,12 +12,12 @@
 //! # let export: String = log.split_inclusive('\n').take(2).collect();
 //! // `export` is a log with one entry. `Source::open` reads files and databases.
 //! let source = Source::reader(Box::new(Cursor::new(export.clone())));
-//! let verdict = verify_all(source, Expected::default(), |_| ())?;
+//! let verdict = verify_all(source, Expected::default())?;
 //! assert_eq!(verdict.whole.entries, 1);
 //!
 //! let changed = export.replace("\"house\"", "\"other\"");
 //! let source = Source::reader(Box::new(Cursor::new(changed)));
-//! let finding = verify_all(source, Expected::default(), |_| ()).unwrap_err();
+//! let finding = verify_all(source, Expected::default()).unwrap_err();
 //! assert_eq!(finding.fault, Fault::Altered);
 //! # Ok(())
 //! # }
@@ -29,26 +29,19 @@
 //! - [`verify_all`]: verifies all of it
 //! - [`Verifier`]: checks one entry after another
 //! - [`Finding`]: what is wrong with a log
-//! - [`explain()`] and [`as_of()`]: what happened, and what was true at a time
+//! - [`walk()`]: shows each valid entry with the state after it
 //! - [`reserves()`]: checks a proof of reserves
 
-mod as_of;
 mod books;
 mod chain_verifier;
-mod compare;
-mod diff;
 #[cfg(feature = "enclaves")]
 mod enclaves;
-mod explain;
 mod export;
 mod feed;
 mod finding;
-mod lists;
 mod name;
 mod nonces;
 mod prepared;
-mod rebuild;
-mod records;
 mod reserves;
 mod source;
 mod stored_event;
@@ -58,38 +51,22 @@ mod walk;
 mod witness;
 mod witnessed;
 
-pub use as_of::{
-    AccountState, KeyState, LedgerAccountState, Moment, MomentError, PastState, ProposalState,
-    WalletState, as_of,
-};
 pub use books::{Books, Totals, ledger_account};
-pub use chain_verifier::{ChainVerifier, Expected, LogSummary, Resumed};
-pub use compare::{Comparison, Difference, compare};
-pub use diff::{Diff, DifferingEntry, diff};
+pub use chain_verifier::{Expected, LogSummary, Resumed};
 #[cfg(feature = "enclaves")]
 pub use enclaves::{Collateral, EnclaveCheck, EnclaveOutcome, ProvenEnclave, enclaves};
-pub use explain::{
-    Chapter, CustodyHistory, CustodySubject, Decision, Explanation, Fact, explain, explain_custody,
-};
-pub use export::{
-    ExportOptions, FORMAT, HashedFile, MANIFEST, Manifest, Segment, SegmentError, Segments,
-    export_folder,
-};
+pub use export::{ExportOptions, export_file, export_folder};
 pub use finding::{Fault, Finding};
-pub use lists::{ProvenList, lists};
 pub use name::{Origin, OriginError, Witnessed};
-pub use prepared::{Depth, Raw};
-pub use rebuild::rebuild;
-pub use records::records;
+pub use prepared::Raw;
 pub use reserves::{
     AuditorData, Balances, ClientProof, EpochProof, ReconcilingItem, WalletGap, read_balances,
     read_client_file, read_hidden, reserves,
 };
-pub use source::{Source, SourceError, StoredLog};
-pub use verifier::{CheckedEntry, Verdict, Verifier, chain, verify, verify_all, walk, walk_all};
+pub use source::Source;
+pub use verifier::{CheckedEntry, Verdict, Verifier, chain, verify, verify_all, walk};
 pub use witness::{
-    LastSeen, Witness, WitnessKind, WitnessResponse, create_witness_key, last_seen,
-    read_witness_key, serve,
+    Witness, WitnessKind, WitnessResponse, create_witness_key, last_seen, read_witness_key, serve,
 };
 pub use witnessed::{
     Proven, ProvenEvent, ReceiptCosigner, read_checkpoint, read_policy, read_receipt, read_receipts,

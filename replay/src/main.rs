@@ -7,6 +7,7 @@ mod pins;
 
 use clap::{Parser, Subcommand};
 use output::Output;
+use pins::PinnedLog;
 use std::process::ExitCode;
 
 /// Verifies a Strongroom log without trusting its server.
@@ -15,7 +16,7 @@ use std::process::ExitCode;
 /// export on standard input, or a database: sqlite:PATH or postgres://USER@HOST/DATABASE. If the
 /// log is on KurrentDB, first write an export with `strongroom ledger export`.
 #[derive(Parser)]
-#[command(name = "strongroom-replay", version, after_help = output::exit_codes())]
+#[command(name = "strongroom-replay", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")), after_help = output::exit_codes())]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -27,9 +28,9 @@ struct Cli {
 #[derive(Subcommand)]
 enum Command {
     /// Verify everything: hashes, order, signatures, quorums, policies, transactions and balances.
-    Verify(command::verify::Verify),
+    Verify(PinnedLog),
     /// Verify only hashes, order and the Merkle tree, which is fast. No custody rule is checked.
-    Chain(command::verify::Chain),
+    Chain(PinnedLog),
     /// Verify a log, and compare a server's read model with it. The server may be running.
     Compare(command::compare::Compare),
     /// Create a server's read model from a log, which is verified first.
@@ -49,7 +50,7 @@ enum Command {
     /// Make a report for auditors again from the log, byte for byte.
     Report(command::report::Report),
     /// Print the witness policy that a log's charter defines (C2SP tlog-policy).
-    Policy(command::receipt::Policy),
+    Policy(PinnedLog),
     /// Run a witness, which cosigns checkpoints that continue what it saw before.
     Witness(command::witness::Witness),
     /// Tell the history of a transfer, key, signer or wallet from a verified log, for non-technical
@@ -68,8 +69,8 @@ fn main() -> ExitCode {
     let Cli { command, json } = Cli::parse();
     let output = Output { json };
     let exit_code = match &command {
-        Command::Verify(verify) => verify.run(&output),
-        Command::Chain(chain) => chain.run(&output),
+        Command::Verify(log) => command::verify::verify(log, &output),
+        Command::Chain(log) => command::verify::verify_chain(log, &output),
         Command::Compare(compare) => compare.run(&output),
         Command::Rebuild(rebuild) => rebuild.run(&output),
         Command::Receipt(receipt) => receipt.run(&output),
@@ -79,7 +80,7 @@ fn main() -> ExitCode {
         #[cfg(feature = "enclaves")]
         Command::Enclaves(enclaves) => enclaves.run(&output),
         Command::Report(report) => report.run(&output),
-        Command::Policy(policy) => policy.run(&output),
+        Command::Policy(log) => command::receipt::print_policy(log, &output),
         Command::Witness(witness) => witness.run(&output),
         Command::Explain(explain) => explain.run(&output),
         Command::AsOf(as_of) => as_of.run(&output),

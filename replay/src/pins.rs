@@ -3,18 +3,20 @@
 
 use clap::Args;
 use std::path::PathBuf;
+use strongroom_domain::Recorded;
 use strongroom_ledger::{Digest, Head};
 use strongroom_replay::{
-    Expected, Fault, Finding, OriginError, Source, Witnessed, read_checkpoint, read_policy,
+    CheckedEntry, Expected, Fault, Finding, OriginError, Source, Verifier, Witnessed,
+    read_checkpoint, read_policy, walk,
 };
 
 #[derive(Args)]
 pub(crate) struct LogArguments {
     /// The server's SQLite file, an export, or the URL of a database
-    pub(crate) source: String,
+    source: String,
     /// File with the database's password, mode 0600
     #[arg(long, value_name = "FILE")]
-    pub(crate) password_file: Option<PathBuf>,
+    password_file: Option<PathBuf>,
 }
 
 impl LogArguments {
@@ -24,8 +26,35 @@ impl LogArguments {
 }
 
 pub(crate) fn open(place: &str, password_file: Option<PathBuf>) -> Result<Source, Finding> {
-    Source::open(place, password_file)
-        .map_err(|error| Finding::of(error.fault(), error.to_string()))
+    Source::open(place, password_file).map(Source::with_progress)
+}
+
+// The arguments of each command that verifies a log.
+#[derive(Args)]
+pub(crate) struct PinnedLog {
+    #[command(flatten)]
+    pub(crate) place: LogArguments,
+    #[command(flatten)]
+    pub(crate) pins: Pins,
+}
+
+impl PinnedLog {
+    /// See [`walk`].
+    pub(crate) fn walk(
+        &self,
+        until: impl FnMut(&Recorded) -> bool,
+        each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
+    ) -> Result<Verifier, Finding> {
+        walk(self.place.open()?, self.pins.expected()?, until, each)
+    }
+
+    /// Verifies the whole log, and calls `each` for every valid entry.
+    pub(crate) fn walk_all(
+        &self,
+        each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
+    ) -> Result<Verifier, Finding> {
+        self.walk(|_| false, each)
+    }
 }
 
 #[derive(Args)]
@@ -37,7 +66,7 @@ pub(crate) struct Pins {
     /// An entry that the log must contain, which you know from elsewhere. Without it or a
     /// checkpoint, nobody can notice if the end of the log was cut off
     #[arg(long, value_name = "POSITION:LEAF")]
-    pub(crate) expect_head: Option<Head>,
+    expect_head: Option<Head>,
     /// File with a checkpoint that the log must contain, from the server or a witness
     #[arg(long, value_name = "FILE", requires = "policy")]
     checkpoint: Option<PathBuf>,
@@ -47,12 +76,17 @@ pub(crate) struct Pins {
 }
 
 impl Pins {
+    /// Returns `true` if the auditor knows an entry that the log must contain. Otherwise its end can be missing.
+    pub(crate) const fn have_end(&self) -> bool {
+        self.expect_head.is_some() || self.checkpoint.is_some()
+    }
+
     pub(crate) fn expected(&self) -> Result<Expected, Finding> {
         let seen = match (&self.checkpoint, &self.policy) {
             (Some(checkpoint), Some(policy)) => {
                 let witnessed = read_checkpoint(checkpoint, &read_policy(policy)?)?;
                 let origin = witnessed.origin().parse().map_err(|error: OriginError| {
-                    Finding::of(Fault::BadCheckpoint, format!("{}: {error}", checkpoint.display()))
+                    Finding::in_file(Fault::BadCheckpoint, checkpoint, error)
                 })?;
                 Some(Witnessed { origin, tree: witnessed.head() })
             }

@@ -16,7 +16,7 @@ pub struct Raw {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Depth {
+pub(crate) enum Depth {
     /// Only what the chain needs.
     Chain,
     /// Also the command and its events.

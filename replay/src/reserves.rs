@@ -9,7 +9,7 @@ use crate::{
     chain_verifier::Expected,
     finding::{Fault, Finding},
     source::Source,
-    verifier::{Verifier, walk},
+    verifier::walk,
     witnessed::{Proven, read_text},
 };
 use serde::Serialize;
@@ -66,7 +66,7 @@ pub struct EpochProof {
     /// epoch, money may have been there that was gone.
     pub blocks: BTreeMap<Network, (u64, u64)>,
     /// Wallets that had less on the blockchain than in the log.
-    pub on_their_way: Vec<WalletGap>,
+    pub gaps: Vec<WalletGap>,
     /// The wallets that observers had seen when their keys signed, and how many observers the policy demanded for each.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub observers: BTreeMap<WalletId, u8>,
@@ -75,7 +75,7 @@ pub struct EpochProof {
 /// The parts of an [`EpochProof`] that depend on the state at the time of an entry.
 #[derive(Default)]
 struct WalletFindings {
-    on_their_way: Vec<WalletGap>,
+    gaps: Vec<WalletGap>,
     observers: BTreeMap<WalletId, u8>,
 }
 
@@ -86,7 +86,7 @@ impl WalletFindings {
             if let Event::Reserves(ReservesEvent::Counted(counted)) = event
                 && counted.epoch == epoch
             {
-                self.on_their_way.extend(find_gaps(state, counted));
+                self.gaps.extend(find_gaps(state, counted));
             }
             if let Event::Reserves(ReservesEvent::Proven(proven)) = event
                 && let Some(count) = demanded_observers(state, epoch, proven.wallet)
@@ -207,20 +207,17 @@ pub fn read_client_file(
     if checked.owed.is_empty() {
         return Err(bad("the file contains no claims"));
     }
+    // Hidden totals cover what clients are owed.
+    let mut uncovered = Vec::new();
     if let Some(receipt) = receipt {
         let epoch = head.epoch.number;
-        match hidden {
-            Some(_) => {
-                check_receipt(receipt, epoch, "reserves.hidden", "commitments", checked.root)?;
-            }
-            None => check_receipt(receipt, epoch, "reserves.sealed", "root", checked.root)?,
+        if hidden.is_some() {
+            check_receipt(receipt, epoch, "reserves.hidden", "commitments", checked.root)?;
+        } else {
+            check_receipt(receipt, epoch, "reserves.sealed", "root", checked.root)?;
+            uncovered = uncovered_assets(receipt)?;
         }
     }
-    let uncovered = match receipt {
-        Some(receipt) if hidden.is_none() => uncovered(receipt)?,
-        // Hidden totals cover what clients are owed.
-        Some(_) | None => Vec::new(),
-    };
     let owed = checked.owed.into_iter();
     Ok(ClientProof {
         client: head.client.to_string(),
@@ -234,7 +231,7 @@ pub fn read_client_file(
     })
 }
 
-fn uncovered(receipt: &Proven) -> Result<Vec<Asset>, Finding> {
+fn uncovered_assets(receipt: &Proven) -> Result<Vec<Asset>, Finding> {
     let totals = receipt.fields("reserves.sealed").and_then(|sealed| sealed.get("totals"));
     let totals = totals.cloned().unwrap_or_default();
     let totals: BTreeMap<Asset, Total> =
@@ -249,9 +246,7 @@ pub fn reserves(
     expected: Expected,
     number: u32,
     auditor_data: &AuditorData,
-    mut progress: impl FnMut(u64),
 ) -> Result<EpochProof, Finding> {
-    let mut verifier = Verifier::new(expected);
     let mut owed = EpochClaims::default();
     let mut sealed = None;
     let mut hidden = None;
@@ -273,8 +268,7 @@ pub fn reserves(
         }
         sealed.is_some()
     };
-    walk(source, &mut verifier, is_seal, |checked| {
-        progress(checked.recorded.head.position.get());
+    let verifier = walk(source, expected, is_seal, |checked| {
         owed.note(checked.verifier.state(), checked.recorded);
         findings.note(checked.verifier.state(), checked.recorded, number);
         Ok(())
@@ -313,7 +307,7 @@ pub fn reserves(
         hidden,
         trees_derived: auditor_data.secret.is_some(),
         blocks: blocks(open),
-        on_their_way: findings.on_their_way,
+        gaps: findings.gaps,
         observers: findings.observers,
     })
 }

@@ -2,6 +2,7 @@
 //! in `domain` don't look into them.
 
 use crate::finding::{Fault, Finding};
+use std::fmt::Display;
 use strongroom_chains::{
     Context, KeyAddressError, TransferContext,
     backup::{CommitmentError, check_commitment},
@@ -13,8 +14,8 @@ use strongroom_chains::{
     spend_proof::{SpendProofError, check_proven, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, Event, KeyId, Network, Position, Recorded, RecordedEvent, State, Stream, Timestamp,
-    TransferId, WalletId,
+    Bytes, Event, KeyId, Network, Position, RecordedEvent, State, Stream, Timestamp, TransferId,
+    WalletId,
     key::{BackedUp, CosignerProven, KeyEvent},
     statement,
     transfer::{AttemptFound, AttemptSigned, Attempts, PartiallySigned, TransferEvent},
@@ -36,8 +37,6 @@ enum EventError {
     Places(#[from] PlacesError),
     #[error("the signature of cosigner {place} for attempt {attempt} is invalid")]
     Partial { attempt: u32, place: u16 },
-    #[error("{0}")]
-    Refused(String),
 }
 
 /// Checks an event. `after` is the state that already contains it, but no event after it.
@@ -63,26 +62,12 @@ pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<
         }
         _ => Ok(()),
     };
-    checked.map_err(|wrong| wrong.at(recorded_event.head.position))
+    checked.map_err(|wrong| violation(recorded_event.head.position, wrong))
 }
 
-/// Checks with the rules of signers how an entry ends transfers. `before` is the state without the entry,
-/// because an ended transfer has no current attempt any more.
-pub(crate) fn check_end(before: &State, recorded: &Recorded) -> Result<(), Finding> {
-    let checked = strongroom_chains::check_end(before, recorded);
-    checked.map_err(|refusal| EventError::Refused(refusal.reason).at(recorded.head.position))
-}
-
-/// Checks the rest of an entry with the rules of signers. `after` is the state that already contains it.
-pub(crate) fn check_entry(after: &State, recorded: &Recorded) -> Result<(), Finding> {
-    let checked = strongroom_chains::check_entry(after, recorded);
-    checked.map_err(|refusal| EventError::Refused(refusal.reason).at(recorded.head.position))
-}
-
-impl EventError {
-    fn at(&self, position: Position) -> Finding {
-        Finding::at(Fault::Violation, position, format!("entry {position} is wrong: {self}"))
-    }
+/// The finding for an entry that signers would refuse.
+pub(crate) fn violation(position: Position, reason: impl Display) -> Finding {
+    Finding::at(Fault::Violation, position, format!("entry {position} is wrong: {reason}"))
 }
 
 pub(crate) struct EventSignatures {

@@ -9,15 +9,17 @@ use crate::{
     nonces::Nonces,
     prepared::{Depth, Prepared, Raw},
     source::Source,
+    stored_event::command_name,
     transactions::{self, EventSignatures},
-    walk::{check_entry, check_length, check_next, take_next},
+    walk::{check_entry, check_length, check_rest, take_next},
 };
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, Recorded, State, Tokens, audit::Audited, signer::SignerEvent,
+    Asset, Event, Recorded, Refusal, State, Tokens, audit::Audited, charter::CharterInForce,
+    signer::SignerEvent,
 };
-use strongroom_ledger::{Head, TreeHead, export::Pair};
+use strongroom_ledger::{Digest, EntryRef, Head, TreeHead, export::Pair};
 
 /// The result for a log without faults.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -25,7 +27,7 @@ pub struct Verdict {
     #[serde(flatten)]
     pub whole: LogSummary,
     /// Equal for everybody who has the same log up to the same entry.
-    pub state_digest: String,
+    pub state_digest: Digest,
     /// The debits and credits of each asset.
     pub balances: BTreeMap<Asset, Totals>,
     /// The number of enclaves' proofs in the log. Only the command `enclaves` verifies them.
@@ -72,6 +74,10 @@ impl Verifier {
         self.audited.state()
     }
 
+    pub fn charter(&self) -> Result<&CharterInForce, Finding> {
+        Ok(self.state().charter.in_force()?)
+    }
+
     pub const fn books(&self) -> &Books {
         &self.books
     }
@@ -92,7 +98,10 @@ impl Verifier {
             Some(Err(error)) => return Err(error.clone().into()),
             None => return Err(Finding::of(Fault::Unreadable, "the entry was not decoded")),
         };
-        transactions::check_end(self.audited.state(), recorded)?;
+        let refused =
+            |refusal: Refusal| transactions::violation(recorded.head.position, refusal.reason);
+        // This needs the state before the entry, because an ended transfer has no current attempt any more.
+        strongroom_chains::check_end(self.audited.state(), recorded).map_err(refused)?;
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();
         let extended = self.audited.extend_each(recorded, |state, recorded_event| {
@@ -106,7 +115,7 @@ impl Verifier {
         checked?;
         extended?;
         self.books.check_clearing(recorded.head.position.get())?;
-        transactions::check_entry(self.audited.state(), recorded)?;
+        strongroom_chains::check_entry(self.audited.state(), recorded).map_err(refused)?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
         }
@@ -126,11 +135,9 @@ impl Verifier {
     }
 
     /// Two parties can compare this digest to find out whether their states are equal.
-    pub fn state_digest(&self) -> Result<String, Finding> {
-        let digest = self.state().digest().map_err(|error| {
-            Finding::of(Fault::Unreadable, format!("the state has no digest: {error}"))
-        })?;
-        Ok(digest.to_string())
+    pub fn state_digest(&self) -> Result<Digest, Finding> {
+        let digest = self.state().digest();
+        digest.map_err(|error| Finding::unreadable(format!("the state has no digest: {error}")))
     }
 }
 
@@ -157,91 +164,69 @@ impl Checker for Verifier {
 #[derive(Clone, Copy)]
 pub struct CheckedEntry<'a> {
     pub recorded: &'a Recorded,
-    pub pair: &'a Pair,
     pub verifier: &'a Verifier,
+    pair: &'a Pair,
 }
 
-/// Verifies a whole source on this thread. Calls `progress` for every entry.
-pub fn verify(
-    source: &mut Source,
-    verifier: &mut Verifier,
-    mut progress: impl FnMut(Head),
-) -> Result<Verdict, Finding> {
-    let mut feed = Feed::Direct(source, Depth::Rules);
-    while check_next(&mut feed, verifier)?.is_some() {
-        progress(verifier.head());
+impl CheckedEntry<'_> {
+    pub const fn position(&self) -> u64 {
+        self.recorded.head.position.get()
     }
-    check_length(&mut feed, verifier)?;
+
+    pub fn actor(&self) -> &str {
+        EntryRef::parse(&self.pair.entry).map_or("", |entry| entry.actor)
+    }
+
+    pub fn command_name(&self) -> &str {
+        command_name(&self.pair.payload).unwrap_or_default()
+    }
+}
+
+/// Verifies the rest of a log on this thread, and reads nothing ahead.
+pub fn verify(source: &mut Source, verifier: &mut Verifier) -> Result<Verdict, Finding> {
+    check_rest(&mut Feed::Direct(source), verifier)?;
     verifier.finish()
 }
 
 /// Verifies a whole source. Other threads read and hash.
-pub fn verify_all(
-    source: Source,
-    expected: Expected,
-    mut progress: impl FnMut(Head),
-) -> Result<Verdict, Finding> {
+pub fn verify_all(source: Source, expected: Expected) -> Result<Verdict, Finding> {
     let mut verifier = Verifier::new(expected);
-    let mut feed = Feed::threads(source, Depth::Rules);
-    while let Some(prepared) = check_next(&mut feed, &mut verifier)? {
-        feed.recycle(prepared);
-        progress(verifier.head());
-    }
-    check_length(&mut feed, &verifier)?;
+    check_rest(&mut Feed::threads(source, Depth::Rules), &mut verifier)?;
     verifier.finish()
+}
+
+/// Verifies only chain and tree.
+pub fn chain(source: Source, expected: Expected) -> Result<LogSummary, Finding> {
+    let mut chain = ChainVerifier::new(expected);
+    check_rest(&mut Feed::threads(source, Depth::Chain), &mut chain)?;
+    chain.finish()
 }
 
 /// Verifies a source until `until` returns true for an entry, which is not included. Calls `each`
 /// for every valid entry. For the rest only chain and tree are checked, so that a pinned head or
-/// checkpoint there counts too. Returns whether the whole log was verified.
+/// checkpoint there counts too.
 pub fn walk(
     source: Source,
-    verifier: &mut Verifier,
+    expected: Expected,
     mut until: impl FnMut(&Recorded) -> bool,
     mut each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
-) -> Result<bool, Finding> {
+) -> Result<Verifier, Finding> {
+    let mut verifier = Verifier::new(expected);
     let mut feed = Feed::threads(source, Depth::Rules);
-    while let Some(prepared) = take_next(&mut feed, verifier)? {
+    while let Some(prepared) = take_next(&mut feed, &verifier)? {
         if matches!(&prepared.recorded, Some(Ok(recorded)) if until(recorded)) {
             let mut chain = verifier.chain.clone();
             check_entry(&mut feed, &mut chain, &prepared)?;
-            while check_next(&mut feed, &mut chain)?.is_some() {}
-            check_length(&mut feed, &chain)?;
+            check_rest(&mut feed, &mut chain)?;
             chain.finish()?;
-            return Ok(false);
+            return Ok(verifier);
         }
-        check_entry(&mut feed, verifier, &prepared)?;
+        check_entry(&mut feed, &mut verifier, &prepared)?;
         if let Some(Ok(recorded)) = &prepared.recorded {
-            each(CheckedEntry { recorded, pair: &prepared.raw.pair, verifier })?;
+            each(CheckedEntry { recorded, verifier: &verifier, pair: &prepared.raw.pair })?;
         }
     }
-    check_length(&mut feed, verifier)?;
+    check_length(&mut feed, &verifier)?;
     verifier.finish()?;
-    Ok(true)
-}
-
-/// Verifies a whole source, and calls `each` for every valid entry.
-pub fn walk_all(
-    source: Source,
-    verifier: &mut Verifier,
-    each: impl FnMut(CheckedEntry<'_>) -> Result<(), Finding>,
-) -> Result<(), Finding> {
-    walk(source, verifier, |_| false, each)?;
-    Ok(())
-}
-
-/// Verifies only chain and tree.
-pub fn chain(
-    source: Source,
-    expected: Expected,
-    mut progress: impl FnMut(Head),
-) -> Result<LogSummary, Finding> {
-    let mut chain = ChainVerifier::new(expected);
-    let mut feed = Feed::threads(source, Depth::Chain);
-    while let Some(prepared) = check_next(&mut feed, &mut chain)? {
-        feed.recycle(prepared);
-        progress(chain.head());
-    }
-    check_length(&mut feed, &chain)?;
-    chain.finish()
+    Ok(verifier)
 }

@@ -6,18 +6,16 @@ use crate::{
     feed::Feed,
     finding::{Fault, Finding},
     prepared::Prepared,
-    source::SourceError,
 };
 use strongroom_ledger::{ChainError, Digest, Head};
 
-/// Checks and returns the next entry. `None` at the end.
-pub(crate) fn check_next(
-    feed: &mut Feed<'_>,
-    checker: &mut impl Checker,
-) -> Result<Option<Prepared>, Finding> {
-    let Some(prepared) = take_next(feed, checker)? else { return Ok(None) };
-    check_entry(feed, checker, &prepared)?;
-    Ok(Some(prepared))
+/// Checks all remaining entries, and the log's length.
+pub(crate) fn check_rest(feed: &mut Feed<'_>, checker: &mut impl Checker) -> Result<(), Finding> {
+    while let Some(prepared) = take_next(feed, checker)? {
+        check_entry(feed, checker, &prepared)?;
+        feed.recycle(prepared);
+    }
+    check_length(feed, checker)
 }
 
 /// Returns the next entry unchecked. `None` at the end.
@@ -25,7 +23,7 @@ pub(crate) fn take_next(
     feed: &mut Feed<'_>,
     checker: &impl Checker,
 ) -> Result<Option<Prepared>, Finding> {
-    feed.next().map_err(|error| unreadable(&error, checker.chain().head()))
+    feed.next().map_err(|error| error.after(checker.chain().head().position.get()))
 }
 
 /// Checks an entry that [`take_next`] returned.
@@ -89,7 +87,7 @@ fn altered(feed: &mut Feed<'_>, prepared: &Prepared, finding: Finding) -> Findin
 /// to the database's head. Nothing says this for an export's last entry.
 fn claimed_leaf(feed: &mut Feed<'_>, position: u64) -> Option<Digest> {
     let Some(next) = remaining(feed).next() else {
-        let (head, _) = feed.claimed_heads().ok()??;
+        let (head, _) = feed.source().ok()?.claimed_heads().ok()??;
         return (head.position.get() == position).then_some(head.leaf);
     };
     let (next, prev) = next.head_and_prev()?;
@@ -101,22 +99,15 @@ fn remaining(feed: &mut Feed<'_>) -> impl Iterator<Item = Prepared> {
     std::iter::from_fn(|| feed.next().ok().flatten())
 }
 
-fn unreadable(error: &SourceError, head: Head) -> Finding {
-    let after = head.position.get();
-    let message = format!("after entry {after}: {error}");
-    Finding::at(error.fault(), after.saturating_add(1), message)
-}
-
 /// Checks that the log's length and manifest are right. A server may be writing, so the last entry
 /// must be between the head at the beginning and the one now.
 pub(crate) fn check_length(feed: &mut Feed<'_>, checker: &impl Checker) -> Result<(), Finding> {
     let chain = checker.chain();
     let head = chain.head();
-    let claimed_heads = feed.claimed_heads().map_err(|error| unreadable(&error, head))?;
-    if let Some((at_start, current)) = claimed_heads {
+    let source = feed.source()?;
+    if let Some((at_start, current)) = source.claimed_heads()? {
         check_claimed_heads(head, at_start, current)?;
     }
-    let source = feed.source().map_err(|error| unreadable(&error, head))?;
     match source.manifest() {
         Some(manifest) => manifest.check(head, chain.tree(), chain.origin()),
         None => Ok(()),

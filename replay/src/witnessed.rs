@@ -8,8 +8,8 @@ use std::fs::File;
 use std::io::Read;
 use std::path::Path;
 use strongroom_ledger::{
-    CheckedReceipt, NOTE_LIMIT, Note, NoteError, PolicyTextError, RECEIPT_LIMIT, Receipt,
-    ReceiptError, TreeHead, WitnessPolicy, WitnessedCheckpoint,
+    CheckedReceipt, NOTE_LIMIT, Note, NoteError, PolicyTextError, RECEIPT_LIMIT, Receipt, TreeHead,
+    WitnessPolicy, WitnessedCheckpoint,
 };
 
 /// The receipts of a transfer are shorter.
@@ -19,28 +19,21 @@ const MAX_POLICY_BYTES: usize = 256 * 1024;
 
 /// Reads a file of at most `limit` bytes.
 pub(crate) fn read_text(path: &Path, limit: usize) -> Result<String, Finding> {
-    let failed = |error: &dyn ToString| {
-        Finding::of(Fault::Unreadable, format!("{}: {}", path.display(), error.to_string()))
-    };
-    let file = File::open(path).map_err(|error| failed(&error))?;
+    let file = File::open(path).map_err(|error| Finding::io(path, error))?;
     let bound = u64::try_from(limit).unwrap_or(u64::MAX).saturating_add(1);
     let mut text = String::new();
-    file.take(bound).read_to_string(&mut text).map_err(|error| failed(&error))?;
+    file.take(bound).read_to_string(&mut text).map_err(|error| Finding::io(path, error))?;
     if text.len() > limit {
-        return Err(failed(&format!("it has more than {limit} bytes")));
+        return Err(Finding::io(path, format!("it has more than {limit} bytes")));
     }
     Ok(text)
-}
-
-fn bad(fault: Fault, path: &Path, error: &dyn ToString) -> Finding {
-    Finding::of(fault, format!("{}: {}", path.display(), error.to_string()))
 }
 
 /// Reads a C2SP tlog-policy.
 pub fn read_policy(path: &Path) -> Result<WitnessPolicy, Finding> {
     let text = read_text(path, MAX_POLICY_BYTES)?;
     let policy = text.parse();
-    policy.map_err(|error: PolicyTextError| bad(Fault::BadCheckpoint, path, &error))
+    policy.map_err(|error: PolicyTextError| Finding::in_file(Fault::BadCheckpoint, path, error))
 }
 
 /// Reads a checkpoint, and checks its signatures with a policy.
@@ -49,9 +42,12 @@ pub fn read_checkpoint(
     policy: &WitnessPolicy,
 ) -> Result<WitnessedCheckpoint, Finding> {
     let text = read_text(path, NOTE_LIMIT)?;
-    let note: Note =
-        text.parse().map_err(|error: NoteError| bad(Fault::BadCheckpoint, path, &error))?;
-    policy.witnessed_checkpoint(&note).map_err(|error| bad(Fault::BadCheckpoint, path, &error))
+    let note: Note = text
+        .parse()
+        .map_err(|error: NoteError| Finding::in_file(Fault::BadCheckpoint, path, error))?;
+    policy
+        .witnessed_checkpoint(&note)
+        .map_err(|error| Finding::in_file(Fault::BadCheckpoint, path, error))
 }
 
 /// What a receipt proves.
@@ -87,23 +83,21 @@ pub struct ReceiptCosigner {
     pub at: u64,
 }
 
-pub fn read_receipt(path: &Path, policy: &WitnessPolicy) -> Result<Proven, Finding> {
-    let text = read_text(path, RECEIPT_LIMIT)?;
-    let receipt: Receipt =
-        text.parse().map_err(|error: ReceiptError| bad(Fault::BadReceipt, path, &error))?;
-    verified(path, &receipt, policy)
-}
-
 /// Reads a file with one receipt after the other, such as all about a transfer.
 pub fn read_receipts(path: &Path, policy: &WitnessPolicy) -> Result<Vec<Proven>, Finding> {
     let receipts = Receipt::read_all(&read_text(path, MAX_RECEIPTS_BYTES)?);
-    let receipts = receipts.map_err(|error| bad(Fault::BadReceipt, path, &error))?;
-    receipts.iter().map(|receipt| verified(path, receipt, policy)).collect()
+    let receipts = receipts.map_err(|error| Finding::in_file(Fault::BadReceipt, path, error))?;
+    let checked = receipts.iter().map(|receipt| receipt.verify(policy).map(|valid| proven(&valid)));
+    let checked: Result<_, _> = checked.collect();
+    checked.map_err(|error| Finding::in_file(Fault::BadReceipt, path, error))
 }
 
-fn verified(path: &Path, receipt: &Receipt, policy: &WitnessPolicy) -> Result<Proven, Finding> {
-    let checked = receipt.verify(policy).map_err(|error| bad(Fault::BadReceipt, path, &error))?;
-    Ok(proven(&checked))
+/// Reads a file with exactly one receipt.
+pub fn read_receipt(path: &Path, policy: &WitnessPolicy) -> Result<Proven, Finding> {
+    let receipts = <[Proven; 1]>::try_from(read_receipts(path, policy)?);
+    let [receipt] =
+        receipts.map_err(|_| Finding::in_file(Fault::BadReceipt, path, "expected one receipt"))?;
+    Ok(receipt)
 }
 
 fn proven(checked: &CheckedReceipt) -> Proven {

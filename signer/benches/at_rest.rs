@@ -35,8 +35,7 @@ use chacha20poly1305::{
 };
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultKek};
 use strongroom_secrets::{Existing, KeySource, Sealer, Secret};
-use strongroom_vault_client::{Vault, VaultSettings};
-
+use strongroom_vault_client::{Vault, VaultConfig};
 use vault::TestVault;
 
 const HOME: &str = "STRONGROOM_BENCH_HOME";
@@ -81,7 +80,7 @@ fn with_token() {
 fn compare(home: &Path) {
     let vault = TestVault::start();
     vault.make_kek("kek");
-    let local = VaultSettings {
+    let local = VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,
         ..vault.settings()
@@ -95,7 +94,7 @@ fn compare(home: &Path) {
         serial: None,
         pin_file: home.join("pin"),
         sessions: NonZeroUsize::MIN,
-        call_limit_s: NonZeroU64::new(10).unwrap(),
+        timeout_s: NonZeroU64::new(10).unwrap(),
         keep_alive_s: NonZeroU64::new(60).unwrap(),
     };
     let stores = KeyStores::open(home, Some(&config), None).unwrap();

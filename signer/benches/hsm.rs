@@ -17,7 +17,8 @@ use cryptoki::{
     session::{Session, UserType},
     types::AuthPin,
 };
-use strongroom_keystore::pkcs11::{KeyKind, Token, TokenError, TokenSettings};
+use strongroom_keystore::TokenConfig;
+use strongroom_keystore::pkcs11::{KeyKind, Token, TokenError};
 use uuid::Uuid;
 
 type Outcome<T> = Result<T, Box<dyn std::error::Error>>;
@@ -166,14 +167,18 @@ fn compare() -> Outcome<()> {
 }
 
 fn open(home: &Path, sessions: u32) -> Outcome<Token> {
-    Ok(Token::open(TokenSettings {
+    let config = TokenConfig {
         module: MODULE.into(),
         label: "strongroom".into(),
         serial: None,
         pin_file: home.join("pin"),
-        refused_pin: home.join("refused-pin"),
+        timeout_s: 3.try_into()?,
+        keep_alive_s: 30.try_into()?,
         sessions: NonZeroUsize::new(usize::try_from(sessions)?).ok_or("no sessions")?,
-    })?)
+    };
+    let token = Token::without_login(config, home.join("refused-pin"))?;
+    token.probe()?;
+    Ok(token)
 }
 
 /// Signs through `Token` on this many threads.

@@ -6,22 +6,18 @@ use std::path::Path;
 
 use bitcoin::{
     NetworkKind,
-    bip32::{ChainCode, ChildNumber, DerivationPath, Fingerprint, Xpub},
-    hashes::{Hash, hash160},
+    bip32::{self, ChildNumber, DerivationPath, Fingerprint, Xpriv, Xpub},
     key::{Keypair, Secp256k1},
-    secp256k1::{Message, PublicKey, SecretKey},
+    secp256k1::{Message, SignOnly},
 };
-use rand::{RngCore, rngs::OsRng};
 use strongroom_chains::{
-    bitcoin::multisig::{Descriptor, KeyExpression, Payload, Shape},
+    bitcoin::multisig::{Descriptor, KeyExpression, Partial, Shape, UnsignedTx},
     spend_proof,
 };
 use strongroom_domain::Branch;
-use strongroom_secrets::{
-    Existing, Sealer, Secret,
-    hd::{Curve, DerivationError, ExtendedKey},
-};
+use strongroom_secrets::{Existing, Sealer, Secret};
 use thiserror::Error;
+use zeroize::Zeroize as _;
 
 use crate::shares::{ShareError, ShareName};
 
@@ -31,7 +27,7 @@ const SEED_BYTES: usize = 64;
 #[derive(Debug, Error)]
 pub enum CosignerError {
     #[error(transparent)]
-    Derivation(#[from] DerivationError),
+    Derivation(#[from] bip32::Error),
     #[error(
         "`{path}` is not an account's derivation path: expected for example `48h/2h/0h/2h` (BIP 48)"
     )]
@@ -43,17 +39,25 @@ pub enum CosignerError {
     AnotherKey { path: String },
 }
 
+/// It keeps only the seed, because the library's keys can be copied and printed.
 pub struct Cosigner {
-    master: ExtendedKey,
-    fingerprint: Fingerprint,
+    seed: Secret,
+    curve: Secp256k1<SignOnly>,
+}
+
+/// A key that is wiped when it is dropped. Copies that the library leaves on the stack are not.
+struct WipedKey(Xpriv);
+
+impl Drop for WipedKey {
+    fn drop(&mut self) {
+        self.0.private_key.non_secure_erase();
+        AsMut::<[u8]>::as_mut(&mut self.0.chain_code).zeroize();
+    }
 }
 
 impl Cosigner {
-    /// Derives the master key of a seed (BIP 32).
-    pub fn of(seed: &Secret) -> Result<Self, CosignerError> {
-        let master = ExtendedKey::master(Curve::Secp256k1, seed)?;
-        let fingerprint = fingerprint(&master)?;
-        Ok(Self { master, fingerprint })
+    pub fn of(seed: Secret) -> Self {
+        Self { seed, curve: Secp256k1::signing_only() }
     }
 
     /// Returns this signer's cosigner key for `name`. At the first call, stores its seed encrypted:
@@ -66,12 +70,8 @@ impl Cosigner {
     ) -> Result<Self, ShareError> {
         let path = name.path(directory);
         if !path.exists() {
-            let random = || {
-                let mut seed = Secret::zeroed(SEED_BYTES);
-                OsRng.fill_bytes(seed.expose_mut());
-                seed
-            };
-            let seed = offline_seed.map_or_else(random, |seed| Secret::new(seed.expose().to_vec()));
+            let random_seed = Secret::random(SEED_BYTES);
+            let seed = offline_seed.unwrap_or(&random_seed);
             sealer.seal_file(&path, &context(name), seed.expose(), Existing::Keep)?;
         }
         Self::load(sealer, directory, name)
@@ -79,74 +79,57 @@ impl Cosigner {
 
     /// Opens the key that [`Self::create_or_load`] created.
     pub fn load(sealer: &Sealer, directory: &Path, name: ShareName) -> Result<Self, ShareError> {
-        let path = name.path(directory);
-        let seed = sealer.open_file(&path, &context(name))?;
-        Self::of(&seed).map_err(|_| ShareError::Malformed { path })
+        Ok(Self::of(sealer.open_file(&name.path(directory), &context(name))?))
     }
 
     /// Descriptors name the master key by its fingerprint (BIP 32).
-    pub const fn fingerprint(&self) -> Fingerprint {
-        self.fingerprint
+    pub fn fingerprint(&self) -> Result<Fingerprint, CosignerError> {
+        Ok(self.derive(&DerivationPath::master())?.0.fingerprint(&self.curve))
     }
 
     /// The public key of an account with its origin, as descriptors contain it.
     pub fn expression(&self, path: &str) -> Result<KeyExpression, CosignerError> {
-        let refuse = || CosignerError::Path { path: path.to_owned() };
-        let origin: DerivationPath = path.parse().map_err(|_| refuse())?;
-        let steps: &[ChildNumber] = origin.as_ref();
-        let Some((last_step, parent_steps)) = steps.split_last() else { return Err(refuse()) };
-        let parent = self.master.at(parent_steps.iter().copied().map(u32::from))?;
-        let account_key = parent.child(u32::from(*last_step))?;
-        let depth = u8::try_from(steps.len()).map_err(|_| refuse())?;
-        let chain_code =
-            <[u8; 32]>::try_from(account_key.chain_code().expose()).map_err(|_| refuse())?;
-        let xpub = Xpub {
-            network: NetworkKind::Main,
-            depth,
-            parent_fingerprint: fingerprint(&parent)?,
-            child_number: *last_step,
-            public_key: public_key_of(&account_key)?,
-            chain_code: ChainCode::from(chain_code),
-        };
-        Ok(KeyExpression::Extended { fingerprint: self.fingerprint, origin, xpub })
+        let origin = path.parse::<DerivationPath>().ok();
+        let origin = origin.filter(|origin| (1..=usize::from(u8::MAX)).contains(&origin.len()));
+        let origin = origin.ok_or_else(|| CosignerError::Path { path: path.to_owned() })?;
+        let xpub = Xpub::from_priv(&self.curve, &self.derive(&origin)?.0);
+        Ok(KeyExpression::Extended { fingerprint: self.fingerprint()?, origin, xpub })
     }
 
     /// This cosigner's place in the descriptor, counted from 0, and the origin of its key. Compares
     /// the whole extended key, because a fingerprint has only four bytes and anybody can copy it.
     pub fn place(&self, descriptor: &Descriptor) -> Result<(usize, DerivationPath), CosignerError> {
+        let own_fingerprint = self.fingerprint()?;
         for (place, key) in descriptor.keys().iter().enumerate() {
-            let KeyExpression::Extended { fingerprint, origin, .. } = key else { continue };
-            if *fingerprint != self.fingerprint || origin.is_empty() {
-                continue;
-            }
-            if self.expression(&origin.to_string())? == *key {
+            if let KeyExpression::Extended { fingerprint, origin, .. } = key
+                && *fingerprint == own_fingerprint
+                && !origin.is_empty()
+                && self.expression(&origin.to_string())? == *key
+            {
                 return Ok((place, origin.clone()));
             }
         }
-        Err(CosignerError::NotCosigner { fingerprint: self.fingerprint })
+        Err(CosignerError::NotCosigner { fingerprint: own_fingerprint })
     }
 
-    /// Signs each payload. They must be computed for this cosigner's place, because each cosigner
-    /// signs with its own child keys.
-    pub fn sign(
-        &self,
-        descriptor: &Descriptor,
-        payloads: &[Payload],
-    ) -> Result<Vec<[u8; 64]>, CosignerError> {
-        let shape = descriptor.shape();
-        let account = self.account(descriptor)?;
-        let signatures = payloads.iter().map(|payload| {
+    /// Signs each input with the child key of its address. The caller has checked the transaction.
+    pub fn sign(&self, unsigned: &UnsignedTx) -> Result<Partial, CosignerError> {
+        let (place, origin) = self.place(unsigned.descriptor())?;
+        let account = self.derive(&origin)?;
+        let mut signatures = Vec::new();
+        for payload in unsigned.payloads(place) {
             let branch = match payload.path.branch {
                 Branch::Deposit => 0,
                 Branch::Change => 1,
             };
-            let child_key = account.at([branch, payload.path.index])?;
-            if public_key_of(&child_key)?.serialize() != payload.key {
+            let steps = [branch, payload.path.index].map(ChildNumber::from);
+            let key = WipedKey(account.0.derive_priv(&self.curve, &steps)?);
+            if key.0.private_key.public_key(&self.curve).serialize() != payload.key {
                 return Err(CosignerError::AnotherKey { path: payload.path.to_string() });
             }
-            sign_digest(&child_key, shape, payload.digest)
-        });
-        signatures.collect()
+            signatures.push(self.sign_digest(&key, unsigned.descriptor().shape(), payload.digest));
+        }
+        Ok(Partial { place, signatures })
     }
 
     /// Signs a spend proof, with a child key that no address uses.
@@ -156,48 +139,31 @@ impl Cosigner {
         epoch: u32,
         digest: [u8; 32],
     ) -> Result<[u8; 64], CosignerError> {
-        let path = spend_proof::path(epoch);
-        let child_key = self.account(descriptor)?.at([path.change, path.index])?;
-        sign_digest(&child_key, descriptor.shape(), digest)
-    }
-
-    fn account(&self, descriptor: &Descriptor) -> Result<ExtendedKey, CosignerError> {
         let (_, origin) = self.place(descriptor)?;
-        Ok(self.master.at(origin.into_iter().copied().map(u32::from))?)
+        let path = spend_proof::path(epoch);
+        let key = self.derive(&origin.extend([path.change, path.index].map(ChildNumber::from)))?;
+        Ok(self.sign_digest(&key, descriptor.shape(), digest))
     }
-}
 
-fn sign_digest(
-    key: &ExtendedKey,
-    shape: Shape,
-    digest: [u8; 32],
-) -> Result<[u8; 64], CosignerError> {
-    let secret = SecretKey::from_slice(key.secret().expose());
-    let mut secret = secret.map_err(|_| CosignerError::Derivation(DerivationError::Key))?;
-    let curve = Secp256k1::signing_only();
-    let message = Message::from_digest(digest);
-    let signature = match shape {
-        // Deterministic nonces (RFC 6979). The library makes s low.
-        Shape::P2wsh => curve.sign_ecdsa(&message, &secret).serialize_compact(),
-        Shape::P2tr => {
-            let mut pair = Keypair::from_secret_key(&curve, &secret);
-            let signature = curve.sign_schnorr(&message, &pair).serialize();
-            pair.non_secure_erase();
-            signature
+    fn derive(&self, path: &DerivationPath) -> Result<WipedKey, bip32::Error> {
+        let master = WipedKey(Xpriv::new_master(NetworkKind::Main, self.seed.expose())?);
+        master.0.derive_priv(&self.curve, path).map(WipedKey)
+    }
+
+    fn sign_digest(&self, key: &WipedKey, shape: Shape, digest: [u8; 32]) -> [u8; 64] {
+        let secret = &key.0.private_key;
+        let message = Message::from_digest(digest);
+        match shape {
+            // Deterministic nonces (RFC 6979). The library makes s low.
+            Shape::P2wsh => self.curve.sign_ecdsa(&message, secret).serialize_compact(),
+            Shape::P2tr => {
+                let mut pair = Keypair::from_secret_key(&self.curve, secret);
+                let signature = self.curve.sign_schnorr(&message, &pair).serialize();
+                pair.non_secure_erase();
+                signature
+            }
         }
-    };
-    secret.non_secure_erase();
-    Ok(signature)
-}
-
-fn public_key_of(key: &ExtendedKey) -> Result<PublicKey, DerivationError> {
-    PublicKey::from_slice(&key.public()?).map_err(|_| DerivationError::Key)
-}
-
-/// The first four bytes of the public key's hash (BIP 32).
-fn fingerprint(key: &ExtendedKey) -> Result<Fingerprint, DerivationError> {
-    let [a, b, c, d, ..] = hash160::Hash::hash(&key.public()?).to_byte_array();
-    Ok(Fingerprint::from([a, b, c, d]))
+    }
 }
 
 fn context(name: ShareName) -> String {

@@ -5,7 +5,7 @@
 //! that breaks a rule, this signer stops following the log, because a part of it may have been
 //! applied already.
 
-use std::path::Path;
+use std::{fs::File, io::BufReader, path::Path};
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
@@ -16,12 +16,16 @@ use strongroom_domain::{
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
-use strongroom_ledger::{Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint};
+use strongroom_ledger::{
+    Chain, Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
+    export::{ExportError, Pair, Reader},
+};
 use thiserror::Error;
 
 pub use crate::pinned::Pinned;
 
 use crate::{
+    Failure,
     arrivals::{Arrival, Arrivals, KnownArrivals, Mark},
     coverage::Coverage,
     evidence::Evidence,
@@ -459,6 +463,30 @@ impl Replayed {
     }
 }
 
+/// Reads the copy in a signer's folder without locking it, up to its last complete entry, because the signer may be
+/// writing the next one. Verifies it from the pinned first entry on, and applies every rule.
+///
+/// Without the journal, an older copy of the file isn't noticed. So callers must show up to which
+/// entry their answer is valid.
+pub fn read_copy(directory: &Path, pinned: &Pinned) -> Result<Audited, Failure> {
+    let path = directory.join("log.jsonl");
+    let file =
+        File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
+    let mut chain = Chain::start();
+    let mut audited = Audited::default();
+    for pair in Reader::new(BufReader::new(file)) {
+        let Pair { entry, payload } = match pair {
+            Err(ExportError::Truncated { .. }) => break,
+            pair => pair?,
+        };
+        let entry = chain.extend(&entry, &payload)?;
+        let recorded = read(&entry, &payload, chain.head().leaf)?;
+        check_founding(&recorded, pinned)?;
+        audited.extend(&recorded)?;
+    }
+    Ok(audited)
+}
+
 /// The transfer that an event ended, if it did.
 fn ended_transfer(recorded: RecordedEvent<'_>) -> Option<TransferId> {
     match (recorded.stream, recorded.event) {
@@ -508,19 +536,16 @@ pub(crate) fn read(
     Recorded::read(entry, leaf, payload).map_err(|error| {
         let is_genuine =
             Payload::parse(payload).is_ok_and(|parsed| parsed.root() == entry.payload_root);
-        match error.reason {
-            // The name of an unknown stream counts as a wrong shape.
-            Unreadable::Command(_) | Unreadable::Shape { .. } | Unreadable::Event(_)
-                if is_genuine =>
-            {
-                Refusal::new(Rule::SignerVersion, error.to_string())
-            }
-            Unreadable::Payload(_)
-            | Unreadable::Command(_)
-            | Unreadable::Shape { .. }
-            | Unreadable::Event(_)
-            | Unreadable::Spelling => fork(error.to_string()),
-        }
+        // The name of an unknown stream counts as a wrong shape.
+        let is_unknown = matches!(
+            error.reason,
+            Unreadable::Command(_)
+                | Unreadable::Shape { .. }
+                | Unreadable::Event(_)
+                | Unreadable::Edition(_)
+        );
+        let rule = if is_genuine && is_unknown { Rule::SignerVersion } else { Rule::SignerLogFork };
+        Refusal::new(rule, error.to_string())
     })
 }
 

@@ -64,9 +64,6 @@ pub mod offline;
 pub mod order;
 pub mod own_address;
 pub mod pinned;
-pub mod program;
-pub mod reading;
-pub mod resealing;
 pub mod resumption;
 pub mod roots;
 pub mod sealing;
@@ -74,5 +71,7 @@ pub mod shares;
 pub mod snapshot;
 pub mod threshold;
 pub mod transport;
-pub mod unlocking;
 pub mod visit;
+
+/// An error that is only shown to a person, so nobody needs to tell its kinds apart.
+pub type Failure = Box<dyn std::error::Error + Send + Sync>;

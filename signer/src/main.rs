@@ -17,11 +17,11 @@ use strongroom_domain::{Digest, PersonId, charter::LogResumed};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{LogOutput, Memory, harden, hardening, outlive_terminal};
 use strongroom_signer::{
+    Failure,
     consumption::Consumptions,
     order::{Signer, SignerParts},
     resumption,
     transport::{Limits, PinnedServers, Server},
-    unlocking::unlock,
     visit::seed::Source,
 };
 use strongroom_signer_connection::codes::{LARGEST, draw};
@@ -31,7 +31,7 @@ use crate::console::files::{SignerConfigFile, SignerFolder};
 
 /// A signer of Strongroom: follows the log, and signs what was approved there
 #[derive(Parser)]
-#[command(version)]
+#[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -71,7 +71,7 @@ enum Command {
     #[command(subcommand)]
     Offline(console::offline::Command),
     /// Create the AES key in the token that `[sealing] token_key` names
-    WrappingKey(console::sealing::WrappingKeyArguments),
+    WrappingKey(SignerConfigFile),
     /// Encrypt the signer's files with another key: a passphrase's, a token's or Vault's. Stop the
     /// signer first. If this is interrupted, run it again
     Reseal(console::sealing::ResealArguments),
@@ -106,8 +106,6 @@ struct Init {
     restore: bool,
 }
 
-type Failure = Box<dyn std::error::Error>;
-
 /// The file with the pinned genesis, in the signer's folder.
 const GENESIS_FILE: &str = "genesis";
 
@@ -125,14 +123,14 @@ fn main() -> ExitCode {
         Command::Serve(file) => serve(&file),
         Command::Resume(arguments) => resume(&arguments),
         Command::Status(folder) => status(&folder),
-        Command::Address(arguments) => console::address::address(arguments, pinned_genesis),
-        Command::Backup(arguments) => console::backup::backup(&arguments, pinned_genesis),
-        Command::Drill(arguments) => console::restore::drill(&arguments, pinned_genesis),
-        Command::Restore(arguments) => console::restore::restore(&arguments, pinned_genesis),
-        Command::Visit(arguments) => console::visit::visit(&arguments, pinned_genesis),
+        Command::Address(arguments) => console::address::address(arguments),
+        Command::Backup(arguments) => console::backup::backup(&arguments),
+        Command::Drill(arguments) => console::restore::drill(&arguments),
+        Command::Restore(arguments) => console::restore::restore(&arguments),
+        Command::Visit(arguments) => console::visit::visit(&arguments),
         Command::Custodians(arguments) => console::visit::custodians(&arguments),
         Command::Offline(command) => console::offline::offline(&command),
-        Command::WrappingKey(arguments) => console::sealing::create_wrapping_key(&arguments),
+        Command::WrappingKey(file) => console::sealing::create_wrapping_key(&file),
         Command::Reseal(arguments) => console::sealing::reseal(&arguments),
     };
     match result {
@@ -172,7 +170,7 @@ fn pinned_genesis(data: &Path) -> Result<Digest, Failure> {
 
 fn resume(arguments: &Resume) -> Result<(), Failure> {
     let path = &arguments.certificate;
-    let bytes = std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let bytes = console::read_file(path)?;
     let certificate: LogResumed = serde_json::from_slice(&bytes).map_err(|error| {
         format!("{}: not a certificate of a resumption: {error}", path.display())
     })?;
@@ -214,7 +212,7 @@ fn serve(file: &SignerConfigFile) -> Result<(), Failure> {
     // Without this file, the signer would run but refuse every connection.
     servers.read()?;
     let stores = config.key_stores()?;
-    let (identity, sealer) = unlock(&config, &stores)?;
+    let (identity, sealer) = console::sealing::unlock(&config, &stores)?;
     let pinned = servers.clone();
     let tls = identity.tls_config(move |server_key| pinned.contains(server_key))?;
     let KeyStores { token, vault } = stores;

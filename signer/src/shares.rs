@@ -7,7 +7,7 @@ use std::{
 };
 
 use strongroom_domain::key::Protocol;
-use strongroom_secrets::{Existing, SealError, Sealer};
+use strongroom_secrets::{Existing, SealError, Sealer, Secret};
 use thiserror::Error;
 use uuid::Uuid;
 
@@ -60,6 +60,46 @@ impl ShareName {
         Ok(sealer.seal_file(&path, &context, bytes.expose(), Existing::Keep)?)
     }
 
+    /// Writes a scalar that was restored from officers' pieces. Its file has the name of the lost share, but
+    /// another context, so that it isn't mistaken for a share.
+    ///
+    /// It never signs, because a signer that lost its files may have forgotten which payments it promised
+    /// not to sign. It only lets the signer join a change that gives all holders new shares. This also
+    /// makes the old share useless, if somebody else has a copy.
+    pub fn store_restored(
+        &self,
+        sealer: &Sealer,
+        directory: &Path,
+        scalar: &Secret,
+    ) -> Result<(), SealError> {
+        let context = self.restored_context();
+        sealer.seal_file(&self.path(directory), &context, scalar.expose(), Existing::Keep)
+    }
+
+    /// Whether the file contains only a restored scalar.
+    pub fn is_restored(&self, sealer: &Sealer, directory: &Path) -> bool {
+        sealer.open_file(&self.path(directory), &self.restored_context()).is_ok()
+    }
+
+    /// Opens a restored scalar, or takes the one of a share that was never lost.
+    pub fn load_scalar(
+        &self,
+        sealer: &Sealer,
+        directory: &Path,
+        protocol: Protocol,
+    ) -> Result<Secret, ShareError> {
+        match sealer.open_file(&self.path(directory), &self.restored_context()) {
+            Ok(scalar) => Ok(scalar),
+            Err(error) if error.is_unavailable() => Err(error.into()),
+            Err(_other) => Ok(self.load(sealer, directory, protocol)?.signing_share()),
+        }
+    }
+
+    fn restored_context(&self) -> String {
+        let Self { key, signer, epoch } = self;
+        format!("strongroom/restored-share/v1 key:{key} signer:{signer} epoch:{epoch}")
+    }
+
     /// Reads what [`ShareName::store`] wrote.
     pub fn load(
         &self,
@@ -68,9 +108,8 @@ impl ShareName {
         protocol: Protocol,
     ) -> Result<Arc<dyn KeyShare>, ShareError> {
         let path = self.path(directory);
-        let Some(implementation) = threshold::protocol(protocol) else {
-            return Err(ShareError::Unsupported(protocol));
-        };
+        let implementation =
+            threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
         let bytes = sealer.open_file(&path, &self.context(protocol))?;
         implementation.load_share(&bytes).map_err(|_any| ShareError::Malformed { path })
     }

@@ -4,9 +4,12 @@
 
 use std::{io, path::Path};
 
-use strongroom_secrets::{Sealer, SnapshotError};
+use strongroom_secrets::Sealer;
 
-use crate::follower::{FollowError, Follower, Pinned, Replayed};
+use crate::{
+    Failure,
+    follower::{Follower, Pinned, Replayed},
+};
 
 const FILE: &str = "snapshot";
 /// A new snapshot is written once this many entries are not in the last one. Applying fewer
@@ -29,7 +32,7 @@ pub fn read(directory: &Path, sealer: &Sealer, pinned: &Pinned) -> Option<Replay
     })
 }
 
-pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), WriteError> {
+pub fn write(directory: &Path, sealer: &Sealer, follower: &Follower) -> Result<(), Failure> {
     let replayed = follower.replayed()?;
     let context = context(follower.pinned());
     sealer.write_snapshot(&directory.join(FILE), &context, |out| {
@@ -47,12 +50,4 @@ pub(crate) fn write_if_due(directory: &Path, sealer: &Sealer, follower: &mut Fol
         Ok(()) => follower.saved(),
         Err(error) => tracing::warn!(%error, "no snapshot, so the next start takes longer"),
     }
-}
-
-#[derive(Debug, thiserror::Error)]
-pub enum WriteError {
-    #[error(transparent)]
-    Follow(#[from] FollowError),
-    #[error(transparent)]
-    Snapshot(#[from] SnapshotError),
 }

@@ -13,9 +13,9 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, params};
-use strongroom_store::conformance::entry_after;
 use strongroom_store::ledger::{Digest, Frontier, export::Pair, leaf_hash};
 use strongroom_store::{Head, Position, SqliteLog, consistency, inclusion};
+use strongroom_test_log::entry_after;
 use tokio::runtime::Runtime;
 
 /// How many of its last entries a log verifies when it is opened.

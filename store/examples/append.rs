@@ -1,8 +1,8 @@
 //! Appends entries with one event each to a log: `append LOCATION STREAM COUNT`. For tests that can't
 //! link this crate (`tests/postgres-es`).
 
-use strongroom_store::conformance::append_payloads;
 use strongroom_store::{LogLocation, Options};
+use strongroom_test_log::append_payloads;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -85,6 +85,20 @@ impl AppendError {
 }
 
 impl Idempotency {
+    /// The caller and the key, under which the answer is stored.
+    pub fn name(&self) -> (String, String) {
+        (self.caller.clone(), self.key.clone())
+    }
+
+    /// The answer as it is stored with the entry at `position`.
+    pub fn stored(&self, position: Option<Position>) -> StoredOutcome {
+        StoredOutcome {
+            request_sha256: self.request_sha256,
+            outcome: self.outcome.clone(),
+            position,
+        }
+    }
+
     /// Refuses a repeated request. `stored` is the stored answer for this key.
     pub fn check(&self, stored: Option<StoredOutcome>) -> Result<(), AppendError> {
         match stored {

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::io::BufRead;
 
 use strongroom_ledger::export::{ExportError, Pair, Reader};
-use strongroom_ledger::{Chain, Head, Position, TreeHead, leaf_hash};
+use strongroom_ledger::{Chain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
 
 use crate::append::{Append, AppendError, Appended, Idempotency};
 use crate::log::{AppendLog, BoxFuture};
@@ -116,20 +116,10 @@ pub async fn catch_up(
 ) -> Result<Head, CopyError> {
     let start = to.head();
     let (end, _) = append_missing(from, to, &mut progress).await?;
-    let mut chain = Chain::resume(start);
-    while let Some(next) = chain.head().position.next() {
-        let page = to.read_from(next, PAGE_LIMIT).await.map_err(CopyError::Target)?;
-        if page.is_empty() {
-            break;
-        }
-        for record in &page {
-            let extended = chain.extend(&record.bytes, &record.payload);
-            extended.map_err(|error| CopyError::Target(error.into()))?;
-        }
-    }
-    if chain.head() != end {
+    let head = read_back(to, start, |_leaf| ()).await?;
+    if head != end {
         let reason = format!("its entries don't lead to its head at {}", end.position);
-        return Err(CopyError::Source(ReadError::corrupt(chain.head().position, reason)));
+        return Err(CopyError::Source(ReadError::corrupt(head.position, reason)));
     }
     verify_answers(from, to, start.position, end.position).await?;
     Ok(end)
@@ -141,17 +131,12 @@ pub async fn append_export(
     to: &dyn AppendLog,
     mut progress: impl FnMut(Position),
 ) -> Result<(), CopyError> {
-    let mut writer = TargetWriter { to, pending: VecDeque::new() };
-    let mut batch = Batch::default();
+    let mut writer = TargetWriter::new(to, &mut progress);
     for pair in export {
         let unreadable = |error: ExportError| ReadError::Unavailable { reason: error.to_string() };
-        batch.push(pair.map_err(unreadable).map_err(CopyError::Source)?);
-        if batch.is_full() {
-            writer.append(batch.take(), &mut progress).await?;
-        }
+        writer.add(pair.map_err(unreadable).map_err(CopyError::Source)?, None).await?;
     }
-    writer.append(batch.take(), &mut progress).await?;
-    writer.wait_until_at_most(0, &mut progress).await
+    writer.finish().await
 }
 
 /// Appends the entries that the target lacks, each with its answer. Returns the head that the source had at the
@@ -168,9 +153,8 @@ async fn append_missing(
     check_same(from, end, to, start).await?;
     let mut answers = answers_after(from, start.position).await?;
     let mut outcomes = 0;
-    let mut writer = TargetWriter { to, pending: VecDeque::new() };
+    let mut writer = TargetWriter::new(to, progress);
     let mut after = row_position(start.position);
-    let mut batch = Batch::default();
     while after < row_position(end.position) {
         let mut page = from.raw_after(after, PAGE_LIMIT).await.map_err(CopyError::Source)?;
         page.retain(|row| row.stored_position <= row_position(end.position));
@@ -180,20 +164,11 @@ async fn append_missing(
         for row in page {
             after = row.stored_position;
             let answer = answers.remove(&after);
-            if answer.is_some() || batch.is_full() {
-                writer.append(batch.take(), progress).await?;
-            }
-            batch.push(Pair { entry: row.entry, payload: row.payload });
-            // An append with an answer has one entry.
-            if answer.is_some() {
-                batch.idempotency = answer;
-                writer.append(batch.take(), progress).await?;
-                outcomes += 1;
-            }
+            outcomes += u64::from(answer.is_some());
+            writer.add(Pair { entry: row.entry, payload: row.payload }, answer).await?;
         }
     }
-    writer.append(batch.take(), progress).await?;
-    writer.wait_until_at_most(0, progress).await?;
+    writer.finish().await?;
     Ok((end, outcomes))
 }
 
@@ -267,58 +242,53 @@ async fn answers_after(
     Ok(missing.collect())
 }
 
-/// Entries that are written in one append.
-#[derive(Default)]
-struct Batch {
+/// Appends entries to the target in batches, several at the same time.
+struct TargetWriter<'a, P> {
+    to: &'a dyn AppendLog,
+    progress: P,
+    /// The entries of the next batch, and their size.
     entries: Vec<Pair>,
     bytes: usize,
-    idempotency: Option<Idempotency>,
-}
-
-impl Batch {
-    fn push(&mut self, pair: Pair) {
-        self.bytes += pair.entry.len() + pair.payload.len();
-        self.entries.push(pair);
-    }
-
-    fn is_full(&self) -> bool {
-        self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES
-    }
-
-    fn take(&mut self) -> Option<Append> {
-        let Self { entries, idempotency, .. } = std::mem::take(self);
-        (!entries.is_empty()).then_some(Append { entries, idempotency })
-    }
-}
-
-/// Appends batches to the target, several at the same time.
-struct TargetWriter<'a> {
-    to: &'a dyn AppendLog,
-    /// The oldest one first.
+    /// The batches that are being written, the oldest one first.
     pending: VecDeque<BoxFuture<'static, Result<Appended, AppendError>>>,
 }
 
-impl TargetWriter<'_> {
-    async fn append(
-        &mut self,
-        append: Option<Append>,
-        progress: &mut impl FnMut(Position),
-    ) -> Result<(), CopyError> {
-        let Some(append) = append else { return Ok(()) };
-        self.wait_until_at_most(MAX_PENDING - 1, progress).await?;
-        self.pending.push_back(self.to.append(append));
+impl<'a, P: FnMut(Position)> TargetWriter<'a, P> {
+    fn new(to: &'a dyn AppendLog, progress: P) -> Self {
+        Self { to, progress, entries: Vec::new(), bytes: 0, pending: VecDeque::new() }
+    }
+
+    /// Adds an entry. One with an answer is an append of its own, because the answer has room for one position.
+    async fn add(&mut self, pair: Pair, answer: Option<Idempotency>) -> Result<(), CopyError> {
+        if answer.is_some() || self.entries.len() >= BATCH_ENTRIES || self.bytes > BATCH_BYTES {
+            self.append(None).await?;
+        }
+        self.bytes += pair.entry.len() + pair.payload.len();
+        self.entries.push(pair);
+        if answer.is_some() { self.append(answer).await } else { Ok(()) }
+    }
+
+    async fn finish(mut self) -> Result<(), CopyError> {
+        self.append(None).await?;
+        self.wait_until_at_most(0).await
+    }
+
+    async fn append(&mut self, idempotency: Option<Idempotency>) -> Result<(), CopyError> {
+        let entries = std::mem::take(&mut self.entries);
+        self.bytes = 0;
+        if !entries.is_empty() {
+            self.wait_until_at_most(MAX_PENDING - 1).await?;
+            self.pending.push_back(self.to.append(Append { entries, idempotency }));
+        }
         Ok(())
     }
 
     /// Waits until at most `max_pending` batches are being written.
-    async fn wait_until_at_most(
-        &mut self,
-        max_pending: usize,
-        progress: &mut impl FnMut(Position),
-    ) -> Result<(), CopyError> {
-        while self.pending.len() > max_pending {
-            let Some(next) = self.pending.pop_front() else { break };
-            progress(next.await?.head.position);
+    async fn wait_until_at_most(&mut self, max_pending: usize) -> Result<(), CopyError> {
+        while self.pending.len() > max_pending
+            && let Some(oldest) = self.pending.pop_front()
+        {
+            (self.progress)(oldest.await?.head.position);
         }
         Ok(())
     }
@@ -338,13 +308,9 @@ async fn verify_answers(
         if position.is_some_and(|position| position > end) {
             continue;
         }
-        let Idempotency { caller, key, request_sha256, outcome } = &idempotency;
+        let Idempotency { caller, key, .. } = &idempotency;
         let kept = to.outcome(caller, key).await.map_err(CopyError::Target)?;
-        let same = kept.as_ref().is_some_and(|kept| {
-            (&kept.request_sha256, &kept.outcome, kept.position)
-                == (request_sha256, outcome, position)
-        });
-        if same {
+        if kept == Some(idempotency.stored(position)) {
             continue;
         }
         if kept.is_some() || position.is_some() {
@@ -357,21 +323,10 @@ async fn verify_answers(
 }
 
 /// Reads the whole log, and checks that its head and its stored tree match the entries.
-pub async fn verify(log: &dyn AppendLog) -> Result<(Head, TreeHead), CopyError> {
-    let mut chain = Chain::start();
-    let mut tree = strongroom_ledger::Frontier::new();
-    while let Some(next) = chain.head().position.next() {
-        let page = log.read_from(next, PAGE_LIMIT).await.map_err(CopyError::Target)?;
-        for record in &page {
-            let extended = chain.extend(&record.bytes, &record.payload);
-            extended.map_err(|error| CopyError::Target(error.into()))?;
-            tree.push(chain.head().leaf, |_level, _index, _hash| ());
-        }
-        if page.is_empty() {
-            break;
-        }
-    }
-    let head = chain.head();
+async fn verify(log: &dyn AppendLog) -> Result<(Head, TreeHead), CopyError> {
+    let mut tree = Frontier::new();
+    let head =
+        read_back(log, Head::EMPTY, |leaf| tree.push(leaf, |_level, _index, _hash| ())).await?;
     let tree = tree.head();
     let stored = proof::tree_head(log, tree.size).await.map_err(CopyError::Target)?;
     if head != log.head() || stored != tree {
@@ -379,6 +334,27 @@ pub async fn verify(log: &dyn AppendLog) -> Result<(Head, TreeHead), CopyError> 
         return Err(CopyError::Target(ReadError::corrupt(head.position, reason)));
     }
     Ok((head, tree))
+}
+
+/// Verifies the target's entries after `start`, and returns the last one. Passes each leaf to `add_leaf`.
+async fn read_back(
+    log: &dyn AppendLog,
+    start: Head,
+    mut add_leaf: impl FnMut(Digest),
+) -> Result<Head, CopyError> {
+    let mut chain = Chain::resume(start);
+    while let Some(next) = chain.head().position.next() {
+        let page = log.read_from(next, PAGE_LIMIT).await.map_err(CopyError::Target)?;
+        if page.is_empty() {
+            break;
+        }
+        for record in &page {
+            let extended = chain.extend(&record.bytes, &record.payload);
+            extended.map_err(|error| CopyError::Target(error.into()))?;
+            add_leaf(chain.head().leaf);
+        }
+    }
+    Ok(chain.head())
 }
 
 /// A position as the column of a row has it.
@@ -391,9 +367,9 @@ mod tests {
     use strongroom_ledger::{Digest, Head};
 
     use super::*;
+    use crate::conformance::MemoryLog;
     use crate::conformance::append_after;
     use crate::log::{RawRow, ReadLog};
-    use crate::memory::MemoryLog;
 
     fn keyed(append: Append, key: &str) -> Append {
         let idempotency = Idempotency {

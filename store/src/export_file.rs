@@ -118,9 +118,10 @@ mod tests {
     use strongroom_ledger::export::Writer;
 
     use super::*;
-    use crate::conformance::append_after;
+    use crate::conformance::MemoryLog;
+    use crate::conformance::{BlockingAudit as _, append_after};
     use crate::copy::{CopyError, copy};
-    use crate::{AppendLog, MemoryLog, ReadLog, SqliteAudit, SqliteLog};
+    use crate::{AppendLog, ReadLog, SqliteAudit, SqliteLog};
 
     async fn log(path: &Path, entries: u64) -> SqliteLog {
         let log = SqliteLog::open(path).unwrap();

@@ -10,10 +10,12 @@ use crate::sql::integer;
 pub(crate) const GET: &str = "SELECT key, version, value FROM key_values WHERE key = $1";
 pub(crate) const LIST: &str =
     "SELECT key, version, value FROM key_values WHERE key >= $1 AND key < $2 ORDER BY key";
-const CREATE: &str = "INSERT INTO key_values (key, version, value) VALUES ($1, $2, $3)
-  ON CONFLICT DO NOTHING";
-const REPLACE: &str = "UPDATE key_values SET version = $2, value = $3
-  WHERE key = $1 AND version = $4";
+
+// These have the parameters of a `Change`, in the order of its fields. They affect no row if the value isn't as it was read.
+const CREATE: &str = "INSERT INTO key_values (key, version, value) VALUES ($1, $3, $4)
+    ON CONFLICT DO NOTHING";
+const REPLACE: &str = "UPDATE key_values SET version = $3, value = $4
+    WHERE key = $1 AND version = $2";
 const DELETE: &str = "DELETE FROM key_values WHERE key = $1 AND version = $2";
 /// Changes nothing, but the row stays locked until all changes are made.
 const KEEP: &str = "UPDATE key_values SET version = $2 WHERE key = $1 AND version = $2";
@@ -53,82 +55,38 @@ pub struct StoredValue {
 /// A change that is made only if the value is still as it was read.
 #[derive(Debug, Clone)]
 pub struct Change {
-    key: String,
+    pub(crate) key: String,
+    pub(crate) expected_version: i64,
     /// The value's version after the change. It is random, so that a value that was deleted and
     /// created again has another version.
-    version: i64,
-    action: Action,
-}
-
-#[derive(Debug, Clone)]
-enum Action {
-    Create { value: Vec<u8> },
-    Replace { value: Vec<u8>, expected_version: i64 },
-    Delete { expected_version: i64 },
-    Keep { expected_version: i64 },
-}
-
-pub(crate) struct Statement<'a> {
-    pub(crate) sql: &'static str,
-    pub(crate) arguments: Vec<Argument<'a>>,
-}
-
-pub(crate) enum Argument<'a> {
-    Text(&'a str),
-    Bytes(&'a [u8]),
-    Number(i64),
+    pub(crate) version: i64,
+    pub(crate) value: Vec<u8>,
+    pub(crate) statement: &'static str,
 }
 
 impl Change {
     /// Creates a value, unless there is one with this key.
     pub fn create(key: String, value: Vec<u8>) -> Self {
-        Self::new(key, Action::Create { value })
+        Self::new(CREATE, key, 0, value)
     }
 
     pub fn replace(stored: &StoredValue, value: Vec<u8>) -> Self {
-        Self::new(stored.key.clone(), Action::Replace { value, expected_version: stored.version })
+        Self::new(REPLACE, stored.key.clone(), stored.version, value)
     }
 
     pub fn delete(stored: &StoredValue) -> Self {
-        Self::new(stored.key.clone(), Action::Delete { expected_version: stored.version })
+        Self::new(DELETE, stored.key.clone(), stored.version, Vec::new())
     }
 
     /// Changes nothing, but the other changes are made only if nobody has changed this value.
     pub fn keep(stored: &StoredValue) -> Self {
-        Self::new(stored.key.clone(), Action::Keep { expected_version: stored.version })
+        Self::new(KEEP, stored.key.clone(), stored.version, Vec::new())
     }
 
-    fn new(key: String, action: Action) -> Self {
+    fn new(statement: &'static str, key: String, expected_version: i64, value: Vec<u8>) -> Self {
         let (random_bits, _) = Uuid::new_v4().as_u64_pair();
         // One bit less, because databases store signed numbers.
-        Self { key, version: integer(random_bits >> 1), action }
-    }
-
-    /// Returns the statement that makes this change, and its arguments. It affects no row if the
-    /// value isn't as it was read.
-    pub(crate) fn statement(&self) -> Statement<'_> {
-        let key = Argument::Text(&self.key);
-        let version = Argument::Number(self.version);
-        match &self.action {
-            Action::Create { value } => {
-                Statement { sql: CREATE, arguments: vec![key, version, Argument::Bytes(value)] }
-            }
-            Action::Replace { value, expected_version } => Statement {
-                sql: REPLACE,
-                arguments: vec![
-                    key,
-                    version,
-                    Argument::Bytes(value),
-                    Argument::Number(*expected_version),
-                ],
-            },
-            Action::Delete { expected_version } => {
-                Statement { sql: DELETE, arguments: vec![key, Argument::Number(*expected_version)] }
-            }
-            Action::Keep { expected_version } => {
-                Statement { sql: KEEP, arguments: vec![key, Argument::Number(*expected_version)] }
-            }
-        }
+        Self { key, expected_version, version: integer(random_bits >> 1), value, statement }
     }
 }
 

@@ -1,5 +1,5 @@
-//! The append-only log: the traits that every backend implements, and the backends for SQLite,
-//! PostgreSQL and memory. KurrentDB has its own crate, `crates/store-kurrentdb`, because its client takes long to
+//! The append-only log: the traits that every backend implements, and the backends for SQLite and
+//! PostgreSQL. KurrentDB has its own crate, `crates/store-kurrentdb`, because its client takes long to
 //! build and auditors don't need it.
 //!
 //! Readers see only durable entries, and an append is durable when it is answered. A backend that
@@ -38,23 +38,30 @@
 //! - [`ReadLog`] and [`AppendLog`]: what every log can do
 //! - [`Append`] and [`Record`]: what is written and read
 //! - [`LogLocation`]: opens the log that a setting names
-//! - [`SqliteLog`], [`PostgresLog`] and [`MemoryLog`]: the backends
+//! - [`SqliteLog`] and [`PostgresLog`]: the backends
 //! - [`inclusion`] and [`consistency`]: proofs from a stored log
-//! - [`conformance`]: the tests that a new backend must pass
+//! - [`backend`]: the parts for a new backend. It must pass the tests in `tests/log/`
+
+// The shared test code names this crate as other crates do.
+#[cfg(test)]
+extern crate self as strongroom_store;
 
 mod append;
-pub mod conformance;
+#[cfg(test)]
+#[allow(dead_code, unreachable_pub, unused_imports, reason = "other crates' tests use the rest")]
+#[path = "../../tests/log/src/lib.rs"]
+mod conformance;
 pub mod copy;
 mod export_file;
 mod key_values;
 mod location;
 mod log;
-mod memory;
 mod open;
 mod password;
 mod postgres;
 mod proof;
 mod read;
+mod sequencer;
 mod sql;
 mod sqlite;
 mod tip;
@@ -65,7 +72,6 @@ pub use export_file::ExportFile;
 pub use key_values::{Change, KeyValues, KeyValuesError, StoredValue};
 pub use location::{LocationError, LogLocation};
 pub use log::{AppendLog, BoxFuture, RawLog, RawOutcome, RawRow, ReadLog, Subscription};
-pub use memory::MemoryLog;
 pub use open::{OpenError, Options};
 pub use password::Password;
 pub use postgres::{PostgresAudit, PostgresLog};
@@ -73,7 +79,7 @@ pub use proof::{consistency, inclusion, tree_head};
 pub use read::{PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 pub use sqlite::{
     SqliteLog,
-    audit::{AuditExportError, SqliteAudit},
+    audit::SqliteAudit,
     read_only::{ReadOnlyError, open_read_only},
 };
 
@@ -81,6 +87,7 @@ pub use sqlite::{
 pub mod backend {
     pub use crate::log::SplitLog;
     pub use crate::read::Continuity;
+    pub use crate::sequencer::{AppendQueue, Batch, OutcomesByKey, Sequencer};
     pub use crate::tip::{Checked, Row, Tip};
     pub use crate::tree::{CompletedHashes, Source, Subtree, Tree, check_width};
 }

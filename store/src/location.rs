@@ -126,8 +126,7 @@ impl FromStr for LogLocation {
         if let Some((scheme, rest)) = text.split_once("://") {
             let new_location: fn(String) -> Self = match scheme {
                 "postgres" | "postgresql" => Self::Postgres,
-                "kurrentdb" | "kurrentdb+discover" | "kurrent" | "kurrent+discover" | "kdb"
-                | "kdb+discover" | "esdb" | "esdb+discover" => Self::Kurrent,
+                "kurrentdb" | "kurrentdb+discover" | "esdb" | "esdb+discover" => Self::Kurrent,
                 _ => return Err(LocationError::Scheme { scheme: scheme.to_owned() }),
             };
             check_url(scheme, rest)?;

@@ -7,7 +7,7 @@ use strongroom_ledger::tree::{
     TILE_WIDTH, consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root,
     root_tiles, verify_consistency, verify_inclusion,
 };
-use strongroom_ledger::{Digest, Position, Tile, TileHashes, Tiles, TreeHead};
+use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead};
 
 use crate::log::ReadLog;
 use crate::read::ReadError;

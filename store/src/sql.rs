@@ -1,8 +1,22 @@
-//! Converts numbers and hashes from and to the columns of SQL databases.
+//! Code for both SQL databases: it converts numbers and hashes from and to columns, and checks the rows that were read.
+//! Where a column and the entry contradict each other, the log is damaged.
 
-use strongroom_ledger::{Digest, Position};
+use strongroom_ledger::{Chain, Digest, Head, Position, TreeHead};
 
-use crate::read::{PAGE_LIMIT, ReadError};
+use crate::append::StoredOutcome;
+use crate::log::RawRow;
+use crate::read::{Continuity, PAGE_LIMIT, ReadError, Record};
+use crate::tree::damaged;
+
+/// The number of entries that are verified when a log is opened. Verifying all would delay the start
+/// of a server with a long log.
+const TAIL_ENTRIES: u64 = 1000;
+
+/// The columns `position`, `leaf` and `root` of the table `head`.
+pub(crate) type HeadRow = (i64, Vec<u8>, Vec<u8>);
+
+/// The columns `request_sha256`, `outcome` and `position` of the table `outcomes`.
+pub(crate) type OutcomeRow = (Vec<u8>, Vec<u8>, Option<i64>);
 
 pub(crate) fn integer(value: u64) -> i64 {
     // Positions are at most 2^53-1. A larger value would find no row.
@@ -24,4 +38,130 @@ pub(crate) fn hash(bytes: &[u8], position: Position) -> Result<Digest, ReadError
     let bytes =
         bytes.try_into().map_err(|_| ReadError::corrupt(position, "a hash must have 32 bytes"))?;
     Ok(Digest(bytes))
+}
+
+/// The end of a range with `width` numbers.
+pub(crate) fn range_end(first: u64, width: usize) -> i64 {
+    integer(first.saturating_add(u64::try_from(width).unwrap_or(u64::MAX)))
+}
+
+/// The last entry and the tree that a log claims to have.
+pub(crate) fn heads(row: Option<HeadRow>) -> Result<(Head, TreeHead), ReadError> {
+    let missing = || ReadError::corrupt(Position::START, "the head row is missing");
+    let (stored_position, leaf, root) = row.ok_or_else(missing)?;
+    let position = position(stored_position)?;
+    let tree = TreeHead { size: position.get(), root: hash(&root, position)? };
+    Ok((Head { position, leaf: hash(&leaf, position)? }, tree))
+}
+
+pub(crate) fn stored_outcome(row: OutcomeRow) -> Result<StoredOutcome, ReadError> {
+    let (request, outcome, stored_position) = row;
+    let position = stored_position.map(position).transpose()?;
+    Ok(StoredOutcome { request_sha256: hash(&request, Position::START)?, outcome, position })
+}
+
+/// Checks that the tree's tables end where the tree of `size` entries does, because a missing or additional row would stop
+/// a later append. `last_subtrees` has the greatest number of each level.
+pub(crate) fn check_last_rows(
+    size: u64,
+    last_tile: Option<i64>,
+    mut last_subtrees: Vec<(i16, i64)>,
+) -> Result<(), ReadError> {
+    // A full subtree of a level has 256^level leaves.
+    let last_of = |level: i16| (size >> (8 * level)).checked_sub(1).map(integer);
+    let expected: Vec<_> = (1..=7).filter_map(|level| Some((level, last_of(level)?))).collect();
+    last_subtrees.sort_unstable();
+    let reason = if last_subtrees != expected {
+        format!("the levels and their last subtrees are {last_subtrees:?}, not {expected:?}")
+    } else if last_tile != last_of(1) {
+        format!("the last leaf tile is {last_tile:?}, not {:?}", last_of(1))
+    } else {
+        return Ok(());
+    };
+    Err(damaged(size, &reason))
+}
+
+/// Rows of the table `entries`, in the order of their positions.
+pub(crate) struct RawPage {
+    pub(crate) rows: Vec<RawRow>,
+    /// The limit in bytes has ended the page.
+    pub(crate) is_cut: bool,
+}
+
+impl RawPage {
+    /// Checks a page that was read with `from` and `limit`. All entries up to `durable` must be there, so it fails if
+    /// the page ends earlier without being full.
+    pub(crate) fn check(
+        self,
+        from: Position,
+        limit: usize,
+        durable: Position,
+    ) -> Result<Vec<Record>, ReadError> {
+        let mut continuity = Continuity::from(from);
+        let mut page = Vec::with_capacity(self.rows.len());
+        for row in self.rows {
+            let record = Record::checked(position(row.stored_position)?, row.entry, row.payload)?;
+            continuity.follow(&record)?;
+            page.push(record);
+        }
+        if !self.is_cut && page.len() < limit.min(PAGE_LIMIT) && continuity.next() <= durable {
+            let reason = format!("it is missing, but the head is at {durable}");
+            return Err(ReadError::corrupt(continuity.next(), reason));
+        }
+        Ok(page)
+    }
+}
+
+/// Verifies the last entries and the head row of a log that is being opened.
+pub(crate) struct Tail {
+    head_row: Head,
+    /// `None` until the first page was read.
+    chain: Option<Chain>,
+}
+
+impl Tail {
+    pub(crate) const fn new(head_row: Head) -> Self {
+        Self { head_row, chain: None }
+    }
+
+    /// The position from which the next page must be read. `None` if all were read.
+    pub(crate) fn next_page(&self) -> Option<Position> {
+        let end = self.head_row.position;
+        let last = match &self.chain {
+            Some(chain) => chain.head().position,
+            None => Position::new(end.get().saturating_sub(TAIL_ENTRIES))?,
+        };
+        last.next().filter(|next| *next <= end)
+    }
+
+    pub(crate) fn add(&mut self, page: &[Record]) -> Result<(), ReadError> {
+        for record in page {
+            let position = record.entry.position.previous().unwrap_or(Position::START);
+            let before = Head { position, leaf: record.entry.prev };
+            let chain = self.chain.get_or_insert_with(|| Chain::resume(before));
+            chain.extend(&record.bytes, &record.payload)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the head row names the last verified entry, and that no entry follows it. `last_stored` is the
+    /// greatest position in the table.
+    pub(crate) fn finish(self, last_stored: Option<i64>) -> Result<Chain, ReadError> {
+        let row = self.head_row;
+        let chain = self.chain.unwrap_or_else(Chain::start);
+        let last = chain.head();
+        if row != last {
+            let reason = format!(
+                "the head row has position {} and leaf {}, but the last entry {} has leaf {}",
+                row.position, row.leaf, last.position, last.leaf
+            );
+            return Err(ReadError::corrupt(row.position, reason));
+        }
+        let last_stored = position(last_stored.unwrap_or(0))?;
+        if last_stored > row.position {
+            let reason = format!("it is after the head, which is at position {}", row.position);
+            return Err(ReadError::corrupt(last_stored, reason));
+        }
+        Ok(chain)
+    }
 }

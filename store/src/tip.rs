@@ -34,6 +34,7 @@ pub struct Row {
 }
 
 /// The end of the log, which the next append must follow.
+#[derive(Clone)]
 pub struct Tip {
     /// The last entry.
     pub head: Head,

@@ -4,9 +4,7 @@
 //! after the last full tile are computed from their entries.
 
 use strongroom_ledger::tree::{TILE_WIDTH, root_tiles};
-use strongroom_ledger::{
-    Digest, Frontier, Position, ProofError, Tile, TileHashes, Tiles, TreeHead,
-};
+use strongroom_ledger::{Digest, Frontier, Position, ProofError, Tile, Tiles, TreeHead};
 
 use crate::read::ReadError;
 
@@ -31,7 +29,7 @@ pub struct Subtree {
 }
 
 /// Completed hashes that are not stored yet.
-#[derive(Debug, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct CompletedHashes {
     pub(crate) leaf_tiles: Vec<LeafTile>,
     /// Full subtrees above the leaf tiles.
@@ -39,7 +37,7 @@ pub struct CompletedHashes {
 }
 
 /// The tree's end, to which leaves are added.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub struct Tree {
     /// The hashes at the tree's right edge, from which its root follows.
     frontier: Frontier,
@@ -104,12 +102,8 @@ impl Tree {
 impl LeafTile {
     /// 256 hashes of 32 bytes.
     pub(crate) fn bytes(&self) -> Vec<u8> {
-        bytes_of(&self.hashes)
+        self.hashes.iter().flat_map(|hash| *hash.as_bytes()).collect()
     }
-}
-
-pub(crate) fn bytes_of(hashes: &[Digest]) -> Vec<u8> {
-    hashes.iter().flat_map(|hash| *hash.as_bytes()).collect()
 }
 
 /// Where the hashes of a tile are stored.

@@ -26,8 +26,10 @@ use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
 use random::Random;
-use strongroom_store::conformance::{Shared, answered, request, requested};
 use strongroom_store::{AppendError, Head, PAGE_LIMIT, Position, ReadLog, SqliteAudit, SqliteLog};
+use strongroom_test_log::{
+    BlockingAudit as _, BlockingLog as _, Shared, TreeTables, answered, request, requested,
+};
 
 const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";
 /// The tasks of the writing process that append at the same time.
@@ -129,10 +131,27 @@ fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
     acknowledged
 }
 
+fn check_tree(path: &Path) -> rusqlite::Result<()> {
+    let db = strongroom_store::open_read_only(path).unwrap();
+    let mut tiles = db.prepare("SELECT number, hashes FROM leaf_tiles ORDER BY 1")?;
+    let mut subtrees = db.prepare("SELECT level, number, hash FROM subtrees ORDER BY 1, 2")?;
+    let tables = TreeTables {
+        root: db.query_row("SELECT root FROM head", [], |row| row.get(0))?,
+        leaf_tiles: tiles.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
+        subtrees: subtrees.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
+    };
+    let mut entries = db.prepare("SELECT entry FROM entries ORDER BY position")?;
+    let entries: Vec<Vec<u8>> =
+        entries.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    tables.assert_matches(&entries);
+    Ok(())
+}
+
 /// Checks that every acknowledged append is in a valid log exactly once.
 fn check(path: &Path, acknowledged: &Acknowledged) {
-    let audit = SqliteAudit::open_read_only(path).unwrap();
+    let mut audit = SqliteAudit::open_read_only(path).unwrap();
     let head = audit.verify_all().unwrap();
+    check_tree(path).unwrap();
     let mut stored = Acknowledged::new();
     let mut next = Position::FIRST;
     while next <= head.position {
@@ -145,10 +164,15 @@ fn check(path: &Path, acknowledged: &Acknowledged) {
     }
     let missing: Vec<_> = acknowledged.difference(&stored).collect();
     assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let outcomes =
+        runtime.block_on(strongroom_store::RawLog::outcomes(&mut audit, Position::START)).unwrap();
+    let outcomes: std::collections::BTreeMap<_, _> =
+        outcomes.iter().map(|kept| (kept.idempotency.name(), kept)).collect();
     for (writer, sequence, position) in &stored {
-        let kept = audit.outcome(&caller(*writer), &sequence.to_string()).unwrap().unwrap();
+        let kept = outcomes.get(&(caller(*writer), sequence.to_string())).unwrap();
         assert_eq!(kept.position.unwrap().get(), *position);
-        assert_eq!(kept.outcome, sequence.to_string().into_bytes());
+        assert_eq!(kept.idempotency.outcome, sequence.to_string().into_bytes());
     }
 }
 

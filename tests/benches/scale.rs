@@ -155,7 +155,7 @@ impl Ledger {
     }
 
     async fn run(&self, command: Command) {
-        self.bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+        self.bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
     }
 
     async fn timed(&self, command: Command) -> Duration {

@@ -77,7 +77,7 @@ fn ask_programs(desk: &Desk) {
         ("programs-approve", json!({ "approvals": { "require": require } })),
         (
             "programs-a-day",
-            json!({ "velocity": { "window_s": 86_400, "per": "wallet", "most": most } }),
+            json!({ "velocity": { "window_s": 86_400, "per": "wallet", "max": most } }),
         ),
     ] {
         rules.push(json!({ "id": id, "scope": { "networks": [network] }, "demand": demand }));

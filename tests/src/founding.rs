@@ -125,9 +125,9 @@ pub fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
 pub fn policy(fee_caps: impl IntoIterator<Item = (Asset, u128)>) -> Policy {
     let mut rules =
         vec![rule("permitted", Demand::Permit), rule("two-agree", Approvals { require: board(2) })];
-    for (number, (asset, most)) in fee_caps.into_iter().enumerate() {
-        let most = Amount::new(most);
-        rules.push(rule(&format!("fee-{number}"), FeeCap { asset, most }));
+    for (number, (asset, max)) in fee_caps.into_iter().enumerate() {
+        let max = Amount::new(max);
+        rules.push(rule(&format!("fee-{number}"), FeeCap { asset, max }));
     }
     Policy {
         version: 1,
@@ -157,6 +157,7 @@ pub fn charter(
     people.push(person(ADMINISTRATOR, Role::Administrator));
     let log_key = SigningKey::from_bytes(&Digest::of(log.0.as_bytes()).0);
     CharterText {
+        edition: strongroom_domain::charter::NEWEST_EDITION,
         log,
         name: label("house"),
         log_key: public(&log_key),

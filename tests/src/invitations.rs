@@ -158,7 +158,7 @@ impl Deployment {
         let asset = payment.custody.network.native_asset();
         // A limit that the payment doesn't reach, for the pages to show.
         let most = json!({"amount": {"asset": asset, "units": (payment.amount * 10).to_string()}});
-        let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "most": most}});
+        let limit = json!({"velocity": {"window_s": 86_400, "per": "client", "max": most}});
         desk.add_rule("client-a-day", &limit);
         let approvers = &desk.institution.approvers;
         let rights = json!({

@@ -284,9 +284,9 @@ impl Desk {
         let policy = self.initiator().get("/policy").ok()["policy"].take();
         let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
         let id: TokenId = id.parse().expect("an id");
-        let (decimals, least_sweep) = if id.is_collection() { (0, 1) } else { (6, 1_000) };
-        let least_sweep = Amount::new(least_sweep);
-        policy.tokens.0.insert(token, Token { id, decimals, least_sweep, closed: false });
+        let (decimals, min_sweep) = if id.is_collection() { (0, 1) } else { (6, 1_000) };
+        let min_sweep = Amount::new(min_sweep);
+        policy.tokens.0.insert(token, Token { id, decimals, min_sweep, closed: false });
         let label = |text: String| Label::try_from(text).expect("a label");
         let mut add = |name: &str, demand| {
             let id = label(format!("{name}-{}", token.symbol().to_lowercase()));
@@ -295,9 +295,9 @@ impl Desk {
         };
         let require = vec![Requirement { approvals: 2, group: label("approvers".to_owned()) }];
         add("asked", Approvals { require }.into());
-        let (_, _, most) = amounts(token.network());
+        let (_, _, max) = amounts(token.network());
         let asset = token.network().native_asset();
-        add("fee", FeeCap { asset, most: Amount::new(most) }.into());
+        add("fee", FeeCap { asset, max: Amount::new(max) }.into());
         self.enact(json!(policy));
     }
 
@@ -325,8 +325,8 @@ impl Desk {
 
     /// Lets the institution's Lightning node have at most as much as the account `cover`, the institution's own at a
     /// Bitcoin wallet. So what clients deposit over Lightning is covered there. More funds for the node are paid to
-    /// its address `fills`, and it may open channels to `peer`.
-    fn keep_node(&self, cover: &Custody, fills: &str, peer: &str) {
+    /// its address `funding`, and it may open channels to `peer`.
+    fn keep_node(&self, cover: &Custody, funding: &str, peer: &str) {
         let network = LightningNetwork::NETWORK;
         let policy = self.initiator().get("/policy").ok()["policy"].take();
         let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
@@ -334,27 +334,27 @@ impl Desk {
         let per_day = Amount::new(cap.checked_mul(100).expect("a sum"));
         let account = cover.account.parse().expect("an id");
         let peers = [peer.parse().expect("a node")].into();
-        let node = Some(OwnNode { fills: fills.parse().expect("an address"), peers });
+        let node = Some(OwnNode { funding: funding.parse().expect("an address"), peers });
         policy.upkeep.insert(network, Upkeep { account, cap: Amount::new(cap), per_day, node });
-        let most = Amount::new(LightningNetwork::CAPACITY);
+        let max = Amount::new(LightningNetwork::CAPACITY);
         let colder = cover.wallet.parse().expect("an id");
         let asset = network.native_asset();
-        let ceiling = WalletCeiling { asset, most, keep: most, low: Amount::ZERO, colder };
+        let ceiling = WalletCeiling { asset, max, keep: max, low: Amount::ZERO, colder };
         let id = Label::try_from("ceiling-of-node".to_owned()).expect("a label");
         let scope = Scope { networks: [network].into(), ..Scope::default() };
         policy.rules.push(PolicyRule { id, scope, demand: ceiling.into() });
         self.enact(json!(policy));
     }
 
-    /// Lets a wallet send what is above `most` to a colder one, which refills it up to `keep` if it
+    /// Lets a wallet send what is above `max` to a colder one, which refills it up to `keep` if it
     /// has less than `low`.
-    pub fn limit(&self, hot: &Custody, colder: &Custody, [most, keep, low]: [u128; 3]) {
+    pub fn limit(&self, hot: &Custody, colder: &Custody, [max, keep, low]: [u128; 3]) {
         let policy = self.initiator().get("/policy").ok()["policy"].take();
         let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
-        let [most, keep, low] = [most, keep, low].map(Amount::new);
+        let [max, keep, low] = [max, keep, low].map(Amount::new);
         let colder = colder.wallet.parse().expect("an id");
         let asset = hot.network.native_asset();
-        let demand = Demand::from(WalletCeiling { asset, most, keep, low, colder });
+        let demand = Demand::from(WalletCeiling { asset, max, keep, low, colder });
         let wallets = [hot.wallet.parse().expect("an id")].into();
         let id = Label::try_from("ceiling".to_owned()).expect("a label");
         policy.rules.push(PolicyRule { id, scope: Scope { wallets, ..Scope::default() }, demand });
@@ -403,8 +403,9 @@ impl Desk {
 
     /// Waits until a transfer gives a reason with this word for waiting.
     pub fn waits_for(&self, transfer: &str, word: &str) {
-        let waits =
-            |story: &Value| story["waiting"].as_str().is_some_and(|reason| reason.contains(word));
+        let waits = |story: &Value| {
+            story["transaction"]["waiting"].as_str().is_some_and(|reason| reason.contains(word))
+        };
         self.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, waits);
     }
 
@@ -430,8 +431,8 @@ impl Deployment {
         let network = LightningNetwork::NETWORK;
         let cover = self.desk.custody(network.native_asset().network());
         self.deposit(&cover, LightningNetwork::CAPACITY);
-        let fills = self.gate().fills.clone();
-        self.desk.keep_node(&cover, &fills, &self.networks.lightning().router.id());
+        let funding = self.gate().funding.clone();
+        self.desk.keep_node(&cover, &funding, &self.networks.lightning().router.id());
         let key = self.desk.key(network);
         let made = self.desk.initiator().get(&format!("/keys/{key}")).ok();
         self.gate().serve(&text(&made, "public_key"));

@@ -270,17 +270,12 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "signer/src/console/",
             "signer/src/cosigner.rs",
             "signer/src/offline/",
-            "signer/src/order/cosigning.rs",
             "signer/src/order/multisig.rs",
         ],
     ),
-    (
-        "what other software has below a seed (BIP 32 to 86)",
-        &["chains/src/hd/", "crates/secrets/src/hd/"],
-    ),
+    ("what other software has below a seed (BIP 32 to 86)", &["chains/src/hd/"]),
     ("what a peg-out is", &["projections/src/reports/deposits.rs"]),
     ("what each cryptographic library is for", &["projections/src/evidence/modules.rs"]),
-    ("a policy for tests", &["domain/src/policy/world.rs"]),
 ];
 
 /// Variables with these names say nothing about their values.
@@ -294,7 +289,7 @@ const MAX_VAGUE_VARIABLES: usize = 5;
 const MAX_TUPLE_PARAMETERS: usize = 4;
 
 /// The number of names that three or more types may still have.
-const MAX_REPEATED_TYPE_NAMES: usize = 141;
+const MAX_REPEATED_TYPE_NAMES: usize = 120;
 
 /// The number of tests whose names may still be longer than [`MAX_NAME_LENGTH`].
 const MAX_LONG_NAMES: usize = 0;
@@ -426,7 +421,8 @@ fn every_top_level_crate_is_in_the_table() {
             .find(|package| package["id"] == id)
             .unwrap();
         let name = package["name"].as_str().unwrap();
-        let is_for_tests = ["strongroom-tests", "strongroom-attack"].contains(&name);
+        let is_for_tests =
+            ["strongroom-tests", "strongroom-attack", "strongroom-test-log"].contains(&name);
         assert!(listed.contains(name) || is_for_tests, "{name} is in no table");
     }
 }

@@ -1,5 +1,5 @@
-//! What a person signs in with. It is one value of the servers' state, so each change sees all earlier ones, whichever
-//! server made them.
+//! What a person signs in with, and their sessions. Both are one value of the servers' state, so each change sees all
+//! earlier ones, whichever server made them. Only the hash of a session's secret is stored.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,12 +8,11 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Digest, PersonId, Timestamp};
-use strongroom_store::Change;
 use uuid::Uuid;
 use webauthn_rs::prelude::Passkey;
 
-use super::{Method, SecretId, Session, SessionId, SignedIn};
-use crate::state::{LoadedValue, ServerState, StateError};
+use super::SecretId;
+use crate::state::{ServerState, StateError};
 
 /// How old the stored time of a session's last use can be, in seconds, because each write waits for a disk.
 const MAX_SEEN_AT_DELAY_S: u64 = 60;
@@ -69,7 +68,7 @@ impl Credentials {
         now: Timestamp,
     ) -> SignedIn {
         let session = Session {
-            id: SessionId::generate(),
+            id: hex::encode(rand::random::<[u8; 8]>()),
             person,
             method,
             invitation,
@@ -135,34 +134,15 @@ impl Credentials {
 #[derive(Clone)]
 pub struct People(pub ServerState);
 
-fn key(person: PersonId) -> String {
-    format!("person/{person}")
-}
-
 impl People {
+    /// The key in the servers' state.
+    pub fn key(person: PersonId) -> String {
+        format!("person/{person}")
+    }
+
     /// A person who was never here has empty ones.
     pub async fn get(&self, person: PersonId) -> Result<Credentials, StateError> {
-        Ok(self.read(person).await?.map(|loaded| loaded.value).unwrap_or_default())
-    }
-
-    pub async fn read(
-        &self,
-        person: PersonId,
-    ) -> Result<Option<LoadedValue<Credentials>>, StateError> {
-        self.0.get(&key(person)).await
-    }
-
-    /// Returns the change that stores the credentials. `loaded` is the value that they replace.
-    pub fn put(
-        &self,
-        person: PersonId,
-        loaded: Option<&LoadedValue<Credentials>>,
-        credentials: &Credentials,
-    ) -> Result<Change, StateError> {
-        match loaded {
-            Some(loaded) => self.0.replace(loaded, credentials),
-            None => self.0.create(&key(person), credentials),
-        }
+        self.0.get_or_default(&Self::key(person)).await
     }
 
     /// Changes a person's credentials, unless `change` fails. It runs again if another request was faster.
@@ -172,17 +152,11 @@ impl People {
         now: Timestamp,
         mut change: impl FnMut(&mut Credentials) -> Result<T, E>,
     ) -> Result<T, E> {
-        loop {
-            let loaded = self.read(person).await?;
-            let mut credentials =
-                loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
+        let change_current = |credentials: &mut Credentials| {
             credentials.end_sessions(|session| session.is_over(now));
-            let result = change(&mut credentials)?;
-            let written = self.put(person, loaded.as_ref(), &credentials)?;
-            if self.0.write(vec![written]).await? {
-                return Ok(result);
-            }
-        }
+            change(credentials)
+        };
+        self.0.change(&Self::key(person), change_current).await
     }
 
     /// `None`: the session has ended. Otherwise this counts as a use.
@@ -204,5 +178,59 @@ impl People {
             self.change(person, now, record_use).await?;
         }
         Ok(Some(Session { seen_at: now.max(session.seen_at), ..session.clone() }))
+    }
+}
+
+/// An unused session ends after this time, in seconds. It can be up to a minute less, because the time of the last use
+/// is stored at most once a minute.
+pub const IDLE_S: u64 = 15 * 60;
+/// Every session ends after this time, in seconds.
+pub const MAX_S: u64 = 12 * 60 * 60;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Method {
+    Passkey,
+    /// Such a session can create a passkey, and otherwise only read.
+    RecoveryCode,
+    /// The same, for a person who has no passkey yet.
+    Invitation,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Session {
+    /// Not a secret: lists and logs show it.
+    pub id: String,
+    pub person: PersonId,
+    /// How the person last proved who they are.
+    pub method: Method,
+    /// The hash of the invitation that opened the session.
+    pub invitation: Option<Digest>,
+    /// The address from which the person last proved who they are.
+    pub address: IpAddr,
+    pub began_at: Timestamp,
+    pub seen_at: Timestamp,
+    pub stepped_up_at: Option<Timestamp>,
+}
+
+/// A session with its secret, which only the person's browser keeps.
+pub struct SignedIn {
+    pub secret: SecretId,
+    pub session: Session,
+}
+
+impl Method {
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::Passkey => "passkey",
+            Self::RecoveryCode => "recovery-code",
+            Self::Invitation => "invitation",
+        }
+    }
+}
+
+impl Session {
+    pub(super) fn is_over(&self, now: Timestamp) -> bool {
+        now >= self.seen_at.plus_seconds(IDLE_S) || now >= self.began_at.plus_seconds(MAX_S)
     }
 }

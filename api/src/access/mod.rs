@@ -5,22 +5,18 @@
 //! network is a range of IP addresses.
 
 mod credentials;
-mod invitation;
 mod network;
 mod nonce;
 mod secret_id;
-mod session;
-mod token;
 mod tokens;
 
-pub use credentials::{Account, Credentials, OwnPasskey, People};
-pub use invitation::{Invitation, Program};
-pub use network::{allows, canonical_address, network, network_of};
+pub use credentials::{
+    Account, Credentials, IDLE_S, MAX_S, Method, OwnPasskey, People, Session, SignedIn,
+};
+pub use network::{allows, network, network_of};
 pub use nonce::Nonces;
-pub use secret_id::SecretId;
-pub use session::{IDLE_S, MAX_S, Method, Session, SessionId, SignedIn};
-pub use token::{TokenId, TokenParts, TokenText};
-pub use tokens::{Bounds, Grant, ListedToken, TokenError, TokenRecord, Tokens, role_of};
+pub use secret_id::{Invitation, Program, SecretId};
+pub use tokens::{Bounds, Grant, TokenError, TokenId, TokenParts, TokenText, Tokens, role_of};
 
 #[cfg(test)]
 mod tests;

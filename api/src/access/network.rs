@@ -27,20 +27,15 @@ pub fn network(text: &str) -> Result<IpNet, String> {
     ))
 }
 
-/// Converts an IPv4 address that is written in IPv6 form.
-pub fn canonical_address(address: IpAddr) -> IpAddr {
-    address.to_canonical()
-}
-
 /// Returns the addresses that one caller can have: a single IPv4 address, or an IPv6 network of 64 bits
 /// (RFC 7421).
 pub fn network_of(address: IpAddr) -> IpNet {
-    let address = canonical_address(address);
+    let address = address.to_canonical();
     let bits = if address.is_ipv6() { 64 } else { 32 };
     IpNet::new(address, bits).unwrap_or_else(|_| address.into()).trunc()
 }
 
 /// An empty list allows every address.
 pub fn allows(ranges: &[IpNet], address: IpAddr) -> bool {
-    ranges.is_empty() || ranges.iter().any(|range| range.contains(&canonical_address(address)))
+    ranges.is_empty() || ranges.iter().any(|range| range.contains(&address.to_canonical()))
 }

@@ -6,8 +6,7 @@ use strongroom_domain::{PersonId, Timestamp, charter::Role};
 use uuid::Uuid;
 
 use super::{
-    Bounds, Credentials, Grant, Method, People, TokenParts, Tokens, allows, network,
-    session::{IDLE_S, MAX_S},
+    Bounds, Credentials, Grant, IDLE_S, MAX_S, Method, People, TokenParts, Tokens, allows, network,
 };
 use crate::state::{ServerState, StateError};
 

@@ -29,7 +29,7 @@ use crate::{
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    [about_proposals(), for_compliance_officers(), about_people(), about_policies()].concat()
+    [about_proposals(), for_compliance_officers(), about_people_and_policies()].concat()
 }
 
 fn about_proposals() -> Vec<Operation> {
@@ -45,8 +45,7 @@ fn about_proposals() -> Vec<Operation> {
         )
         .says("Returns a proposal, and the text that a person signs to answer it.", "")
         .under_load(Load::BeforeOthers)
-        .pages(&["/approvals/{proposal}"])
-        .answers(200, "The proposal."),
+        .pages(&["/approvals/{proposal}"]),
         post("answer-proposal", "/api/v1/approvals/{proposal}", Application::answer_proposal)
             .says(
                 "Records the caller's answer to a proposal.",
@@ -55,8 +54,7 @@ fn about_proposals() -> Vec<Operation> {
             )
             // It needs no step-up, because the answer is signed with an approval key.
             .roles(&[Role::Approver])
-            .under_load(Load::BeforeOthers)
-            .answers(200, "The answer is recorded."),
+            .under_load(Load::BeforeOthers),
         post_without_body(
             "cancel-proposal",
             "/api/v1/approvals/{proposal}/cancel",
@@ -69,8 +67,7 @@ fn about_proposals() -> Vec<Operation> {
             Role::KeyCustodian,
             Role::Compliance,
             Role::Administrator,
-        ])
-        .answers(200, "Nobody can answer it now."),
+        ]),
     ]
 }
 
@@ -83,24 +80,22 @@ fn for_compliance_officers() -> Vec<Operation> {
                 "Only the compliance server can send it, and only about clearing or withholding a \
                  payment. It can't sign for an officer.",
             )
-            .roles(&[Role::Compliance])
-            .answers(200, "The answer is recorded."),
+            .roles(&[Role::Compliance]),
         post("relay-approval-key", "/api/v1/officer-passkeys", Application::relay_passkey)
             .says(
                 "Proposes a passkey that a compliance officer has created at the compliance server.",
                 "Only the compliance server can send it. The quorum for people decides.",
             )
             .roles(&[Role::Compliance])
-            .answers(202, "People can approve it now."),
+            .status(202),
     ]
 }
 
-fn about_people() -> Vec<Operation> {
+fn about_people_and_policies() -> Vec<Operation> {
     vec![
         get("read-me", "/api/v1/me", |_, call| async move { Ok(views::Me::from(&call.caller)) })
             .says("Says who the caller is, and what they may do.", "")
-            .permission(Permission::callers())
-            .answers(200, "The caller."),
+            .permission(Permission::callers()),
         get(
             "read-people",
             "/api/v1/people",
@@ -111,13 +106,7 @@ fn about_people() -> Vec<Operation> {
             "",
         )
         .roles(NAME_READERS)
-        .pages(&["/people", "/people/{id}"])
-        .answers(200, "Everybody."),
-    ]
-}
-
-fn about_policies() -> Vec<Operation> {
-    vec![
+        .pages(&["/people", "/people/{id}"]),
         post("tighten-policy", "/api/v1/policy/tighten", Application::tighten_policy)
             .says(
                 "Puts a stricter policy in force at once.",
@@ -127,8 +116,7 @@ fn about_policies() -> Vec<Operation> {
             .roles(&[Role::Officer])
             .step_up()
             .under_load(Load::NeverRefused)
-            .body_up_to(MAX_POLICY_BYTES)
-            .answers(200, "The policy is in force."),
+            .body_up_to(MAX_POLICY_BYTES),
         post_without_body(
             "veto-proposal",
             "/api/v1/approvals/{proposal}/veto",
@@ -140,8 +128,7 @@ fn about_policies() -> Vec<Operation> {
         )
         .roles(&[Role::Officer])
         .step_up()
-        .under_load(Load::NeverRefused)
-        .answers(200, "The policy won't come into force."),
+        .under_load(Load::NeverRefused),
     ]
 }
 
@@ -176,18 +163,6 @@ struct AnswerApproval {
     #[serde(default)]
     #[schema(value_type = Option<views::ApprovalEvidence>)]
     evidence: Option<Evidence>,
-}
-
-impl AnswerApproval {
-    fn proof(signature: Option<Bytes>, evidence: Option<Evidence>) -> Result<Evidence, Failure> {
-        match (signature, evidence) {
-            (Some(signature), None) => Ok(Evidence::Signature { signature }),
-            (None, Some(evidence)) => Ok(evidence),
-            (Some(_), Some(_)) | (None, None) => {
-                Err(Failure::Malformed("send either `signature` or `evidence`".to_owned()))
-            }
-        }
-    }
 }
 
 /// The answer of a compliance officer, signed with their own passkey.
@@ -252,13 +227,6 @@ fn check_relayed(
     charter.may(officer, &[Role::Compliance])
 }
 
-pub(crate) const fn word(answer: Answer) -> &'static str {
-    match answer {
-        Answer::Approve => "approve",
-        Answer::Decline => "decline",
-    }
-}
-
 impl Application {
     /// Returns a proposal, and the statement that an approver signs to answer it.
     pub async fn approval(
@@ -273,12 +241,7 @@ impl Application {
         let answer = answer.unwrap_or(Answer::Approve);
         // The statement exists only while the proposal is open, so a closed one is shown without it.
         let statement = self.bus().statement(id, answer, approver).ok();
-        Ok(views::Approval {
-            proposal,
-            approver: approver.to_string(),
-            answer: word(answer).to_owned(),
-            statement,
-        })
+        Ok(views::Approval { proposal, approver: approver.to_string(), answer, statement })
     }
 
     /// Refuses if the caller can't answer the proposal now.
@@ -314,7 +277,13 @@ impl Application {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, once, .. } = call;
         let AnswerApproval { answer, key, signature, evidence } = request;
-        let evidence = AnswerApproval::proof(signature, evidence)?;
+        let evidence = match (signature, evidence) {
+            (Some(signature), None) => Evidence::Signature { signature },
+            (None, Some(evidence)) => evidence,
+            _ => {
+                return Err(Failure::Malformed("send either `signature` or `evidence`".to_owned()));
+            }
+        };
         self.refuse_foreign_passkey(&caller, &key)?;
         let signed = SignedAnswer { answer, approver: caller.person, key, evidence };
         self.record_answer(&caller, once, proposal, signed).await
@@ -366,23 +335,23 @@ impl Application {
         signed: SignedAnswer,
     ) -> Result<views::Answered, Failure> {
         let SignedAnswer { answer, approver, key, evidence } = signed;
+        // An older release may have been installed again since the edition was proposed.
+        if answer == Answer::Approve
+            && let Some(edition) = self.bus().read(|state| proposed_edition(state, proposal))
+        {
+            self.0.parts.signers.check_edition(edition)?;
+        }
         let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
         let response = json!({
-            "proposal": proposal, "approver": approver, "answer": word(answer),
+            "proposal": proposal, "approver": approver, "answer": answer,
             "quorum_reached": false, "rejected": false,
         });
-        let mut outcome = self.execute(caller, once, command, response).await?;
-        let reached = outcome.has("proposal.quorum-reached");
+        let outcome = self.execute(caller, once, command, response).await?;
+        let quorum_reached = outcome.has("proposal.quorum-reached");
         let rejected = outcome.has("proposal.rejected");
-        if let Some(fields) = outcome.subject.as_object_mut() {
-            fields.insert("quorum_reached".to_owned(), reached.into());
-            fields.insert("rejected".to_owned(), rejected.into());
-        }
-        answered(outcome)
+        Ok(views::Answered { quorum_reached, rejected, ..answered(outcome)? })
     }
-}
 
-impl Application {
     pub async fn people(&self) -> Result<views::People, Failure> {
         let names = self.names().await;
         let members: Vec<Person> = self.bus().read(|state| {
@@ -491,4 +460,11 @@ impl Application {
         })
         .collect()
     }
+}
+
+/// Returns the edition that an open proposal would begin.
+fn proposed_edition(state: &State, proposal: ProposalId) -> Option<u32> {
+    let subject = &state.proposals.get(&proposal)?.answers()?.opened.subject;
+    let Subject::People(PeopleChange::ChangeEdition { edition }) = subject else { return None };
+    Some(*edition)
 }

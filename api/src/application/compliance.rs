@@ -1,4 +1,5 @@
-//! Prices, clearances, sanctions lists, differences that reconciliation found, and controls for auditors.
+//! What the compliance server and observers send, differences that reconciliation found, and controls for
+//! auditors.
 
 use std::sync::Arc;
 
@@ -7,12 +8,12 @@ use serde_json::json;
 use strongroom_chains::check_ownership;
 use strongroom_commands::{deposits::Blocks, reconciliation::LastComparison, worker::Job as _};
 use strongroom_domain::{
-    ClientId, Command, DifferenceId, Digest, State,
-    charter::{Role, Signed},
+    ClientId, Command, DifferenceId, Digest, Network, State,
+    charter::{Machine, Role, Signed},
     clearance::Answered,
     clients::{self, Author, ClientStatusSet},
     lists::ListRead,
-    price::Quoted,
+    observation::{MAX_FACTS, Observation},
     reconciliation::DifferenceResolved,
     subjects,
 };
@@ -23,17 +24,16 @@ use utoipa::ToSchema;
 use super::{
     Application, Call, Failure, Operation,
     freezes::StatedReason,
-    observers::observer_statuses,
     operation::{get, post},
     views,
 };
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
-    [from_compliance_server(), about_prices_and_differences()].concat()
+    [from_compliance_server(), about_differences()].concat()
 }
 
-/// What the compliance server sends. Officers can also set a client's standing.
+/// What the compliance server sends. Officers can also set a client's status.
 fn from_compliance_server() -> Vec<Operation> {
     vec![
         // It needs a step-up, because an officer can stop a client's transfers with it.
@@ -45,7 +45,7 @@ fn from_compliance_server() -> Vec<Operation> {
             )
             .roles(&[Role::Compliance])
             .step_up()
-            .answers(201, "The answer is recorded."),
+            .status(201),
         post("record-list", "/api/v1/lists", Application::read_list)
             .says(
                 "Records what the compliance server read of a sanctions list.",
@@ -56,16 +56,16 @@ fn from_compliance_server() -> Vec<Operation> {
             .step_up()
             // Half of an entry of the log, because the entry contains the command and its events.
             .body_up_to(PAYLOAD_LIMIT / 2)
-            .answers(201, "It is recorded."),
-        post("set-client-status", "/api/v1/standings", Application::set_standing)
+            .status(201),
+        post("set-client-status", "/api/v1/client-statuses", Application::set_status)
             .says(
-                "Sets a client's standing without a quorum.",
+                "Sets a client's status without a quorum.",
                 "A compliance officer can lower a client's class, or bring the review forward. The \
                  compliance server can give a new client the lowest class, if the policy says so.",
             )
             .roles(&[Role::Compliance])
             .step_up()
-            .answers(201, "It is recorded."),
+            .status(201),
         post("record-erasure", "/api/v1/erasures", Application::record_erasure)
             .says(
                 "Records what the compliance server did with personal data.",
@@ -73,17 +73,34 @@ fn from_compliance_server() -> Vec<Operation> {
             )
             .roles(&[Role::Compliance])
             .step_up()
-            .answers(201, "It is recorded."),
+            .status(201),
+        post("record-observation", "/api/v1/observations", Application::record_observation)
+            .says(
+                "Records that an observer's own nodes show the same as the log.",
+                "The observer must have signed it. The log gets only the facts that something waits for.",
+            )
+            .roles(&[Role::Observer])
+            .body_up_to(MAX_OBSERVATION_BYTES)
+            .status(201),
+        post(
+            "report-unread-block",
+            "/api/v1/unread-blocks",
+            |application, call: Call<ReportUnreadBlock>| async move {
+                application.read_block_again(call.request)
+            },
+        )
+        .says(
+            "Lets the server read a block again, because the log lacks a deposit in it.",
+            "The log gets no entry about this request. Repeat it while the deposit is missing.",
+        )
+        .roles(&[Role::Observer])
+        .without_key()
+        .status(202),
     ]
 }
 
-fn about_prices_and_differences() -> Vec<Operation> {
+fn about_differences() -> Vec<Operation> {
     vec![
-        // It doesn't matter who sends a price, because its source has signed it.
-        post("quote-price", "/api/v1/prices", Application::quote_price)
-            .says("Records a price.", "The source that the policy names must have signed it.")
-            .roles(&[Role::Initiator, Role::Officer, Role::Compliance])
-            .answers(201, "The price is recorded."),
         get("read-reconciliation", "/api/v1/reconciliation", |application, _| async move {
             Ok(application.reconciliation_status())
         })
@@ -92,8 +109,7 @@ fn about_prices_and_differences() -> Vec<Operation> {
             "It also lists the observers, and blocks that the server can't read. \
              `GET /api/v1/differences` returns what differed.",
         )
-        .pages(&["/compliance/observers"])
-        .answers(200, "The last comparisons."),
+        .pages(&["/compliance/observers"]),
         post(
             "resolve-difference",
             "/api/v1/differences/{id}/resolve",
@@ -108,27 +124,8 @@ fn about_prices_and_differences() -> Vec<Operation> {
             Role::KeyCustodian,
             Role::Compliance,
         ])
-        .step_up()
-        .answers(200, "The explanation is recorded."),
+        .step_up(),
     ]
-}
-
-/// The price to record.
-#[derive(Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct QuotePrice {
-    /// The asset, the currency, the price in the currency's smallest unit, the time, and the signature of
-    /// the source that the policy names.
-    #[schema(value_type = views::SignedPrice)]
-    quoted: Quoted,
-}
-
-impl Application {
-    async fn quote_price(self, call: Call<QuotePrice>) -> Result<views::PriceQuoted, Failure> {
-        let QuotePrice { quoted } = call.request;
-        let response = json!({ "asset": quoted.asset });
-        self.answer(&call.caller, call.once, Command::QuotePrice(quoted), response).await
-    }
 }
 
 /// An answer of the compliance server.
@@ -176,7 +173,7 @@ struct RecordErasure {
     done: subjects::Command,
 }
 
-/// A client's new standing, which says whether the client can be paid out.
+/// A client's new status, which says whether the client can be paid out.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct SetClientStatus {
@@ -185,35 +182,33 @@ struct SetClientStatus {
     client: ClientId,
     /// `active` with `class` and `review_by`, or `closed` with `since`.
     #[schema(value_type = views::ClientStatus)]
-    standing: clients::ClientStatus,
+    status: clients::ClientStatus,
     /// The commitment to the evidence.
     #[schema(value_type = Option<String>)]
     record: Option<Digest>,
-    /// The compliance server's signature. Without it, you set the standing as a compliance officer.
+    /// The compliance server's signature. Without it, you set the status as a compliance officer.
     /// The compliance server writes it, so its fields aren't described.
     #[schema(value_type = Option<Object>)]
     signed: Option<Signed>,
 }
 
 impl Application {
-    /// Sets a client's standing, if the policy demands no quorum for it. Otherwise it must be proposed.
-    async fn set_standing(
+    /// Sets a client's status, if the policy demands no quorum for it. Otherwise it must be proposed.
+    async fn set_status(
         self,
         call: Call<SetClientStatus>,
     ) -> Result<views::ClientStatusSet, Failure> {
-        let SetClientStatus { client, standing, record, signed } = call.request;
+        let SetClientStatus { client, status, record, signed } = call.request;
         let author = signed.map_or(Author::Officer(call.caller.person), Author::Server);
-        let response = json!({ "client": client, "standing": standing.name() });
-        let standing_set = ClientStatusSet { client, standing, record, author };
-        self.answer(&call.caller, call.once, Command::SetClientStatus(standing_set), response).await
+        let response = json!({ "client": client, "status": status.name() });
+        let status_set = ClientStatusSet { client, status, record, author };
+        self.answer(&call.caller, call.once, Command::SetClientStatus(status_set), response).await
     }
-}
 
-impl Application {
     /// Records the changes of a sanctions list. The rules in `domain` check that the compliance server has signed them.
     async fn read_list(self, call: Call<ReadList>) -> Result<views::ListRecorded, Failure> {
         let ReadList { read } = call.request;
-        let response = json!({ "list": read.list, "following": read.rest });
+        let response = json!({ "list": read.list, "remaining_changes": read.rest });
         self.answer(&call.caller, call.once, Command::ReadList(read), response).await
     }
 
@@ -227,9 +222,7 @@ impl Application {
         let response = json!({ "done_at": done.signed().at });
         self.answer(&call.caller, call.once, Command::RecordSubject(done), response).await
     }
-}
 
-impl Application {
     /// Returns the time of each last comparison between the log and other records, and the contracts of tokens that were
     /// paid to us although no client could be credited with them.
     pub fn reconciliation_status(&self) -> views::ReconciliationStatus {
@@ -281,9 +274,7 @@ impl Application {
         let response = json!({ "difference": difference });
         self.answer(&caller, once, Command::ResolveDifference(resolved), response).await
     }
-}
 
-impl Application {
     /// Returns what the controls have found since the beginning of the quarter.
     pub fn controls(&self) -> Result<Arc<EvidenceReport>, Failure> {
         let controls = self.0.parts.controls.as_ref().ok_or_else(|| {
@@ -295,4 +286,61 @@ impl Application {
             Failure::Unavailable(reason.to_owned())
         })
     }
+}
+
+/// The longest observation. No fact has more than 100 bytes, and the signature needs some too.
+const MAX_OBSERVATION_BYTES: usize = MAX_FACTS * 128;
+
+/// What an observer has seen.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordObservation {
+    /// At most 1,000 facts, and the observer's signature.
+    #[schema(value_type = Object)]
+    observation: Observation,
+}
+
+/// A block with a deposit that the log lacks.
+#[derive(Clone, Copy, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ReportUnreadBlock {
+    /// The blockchain on which the block is.
+    #[schema(value_type = String)]
+    network: Network,
+    /// The block's height.
+    height: u64,
+}
+
+impl Application {
+    /// Records an observation. The rules in `domain` check that an observer has signed it.
+    async fn record_observation(
+        self,
+        call: Call<RecordObservation>,
+    ) -> Result<views::ObservationRecorded, Failure> {
+        let RecordObservation { observation } = call.request;
+        let response = json!({ "signed_at": observation.signed.at });
+        self.answer(&call.caller, call.once, Command::Observe(observation), response).await
+    }
+
+    fn read_block_again(&self, block: ReportUnreadBlock) -> Result<views::BlockQueued, Failure> {
+        let ReportUnreadBlock { network, height } = block;
+        let nodes = &self.0.parts.nodes;
+        if nodes.node(network).is_none() {
+            let id = network.to_string();
+            return Err(Failure::NotFound { what: "node for the network", id });
+        }
+        nodes.read_again(network, height);
+        Ok(views::BlockQueued { network: network.to_string(), height })
+    }
+}
+
+/// Lists the observers of the charter.
+fn observer_statuses(state: &State) -> Vec<views::ObserverStatus> {
+    let Ok(charter) = state.charter.in_force() else { return Vec::new() };
+    let observations = &state.reconciliation.observations;
+    let status = |observer: &Machine| views::ObserverStatus {
+        machine: observer.id.to_string(),
+        last_entry_at: observations.last_entry(observer.id).map(|at| at.to_string()),
+    };
+    charter.observers().map(status).collect()
 }

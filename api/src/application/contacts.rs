@@ -44,20 +44,17 @@ pub(super) fn operations() -> Vec<Operation> {
             "An administrator gets everybody's, also those of people who have left.",
         )
         .roles(NAME_READERS)
-        .list_of::<ContactView>()
-        .answers(200, "The people who have a name or an address."),
+        .list_of::<ContactView>(),
         post("set-own-email", "/api/v1/me/email", Application::set_own_email)
             .says("Sets the address at which the caller is told that something waits.", "")
             .roles(RECIPIENTS)
             .step_up()
-            .without_key()
-            .answers(200, "The address is stored."),
+            .without_key(),
         post("set-contact", "/api/v1/contacts/{id}", Application::set_contact)
             .says("Sets a person's name and e-mail address.", "A field that is left out is erased.")
             .roles(&[Role::Administrator])
             .step_up()
-            .without_key()
-            .answers(200, "Both are stored."),
+            .without_key(),
         post(
             "name-invited-person",
             "/api/v1/approvals/{proposal}/contact",
@@ -69,8 +66,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Initiator, Role::Officer, Role::Administrator])
         .step_up()
-        .without_key()
-        .answers(200, "Both are stored."),
+        .without_key(),
     ]
 }
 

@@ -22,7 +22,7 @@ use crate::authorisation::Permission;
 
 /// In bytes. A PSBT contains each whole transaction that created a coin, so it is longer than other
 /// bodies.
-pub const MAX_PSBT_BYTES: usize = 8 * 1024 * 1024;
+pub(crate) const MAX_PSBT_BYTES: usize = 8 * 1024 * 1024;
 
 /// The most cosigners of a wallet.
 const MAX_COSIGNERS: u32 = 10;
@@ -37,13 +37,11 @@ pub(super) fn operations() -> Vec<Operation> {
                  understands.",
             )
             // Signing begins with it, so an administrator may not, even if they have another role.
-            .permission(Permission::changing(&[Role::Initiator]))
-            .answers(200, "The transaction."),
+            .permission(Permission::changing(&[Role::Initiator])),
         post("import-psbt", "/api/v1/transactions/{id}/psbt", Application::import_psbt)
             .says("Records signatures of cosigners of a multisig wallet.", "")
             .roles(&[Role::Initiator])
-            .body_up_to(MAX_PSBT_BYTES)
-            .answers(200, "They are recorded."),
+            .body_up_to(MAX_PSBT_BYTES),
     ]
 }
 
@@ -77,7 +75,7 @@ impl Application {
             Ok(views::UnfinishedPsbt {
                 transaction: id.to_string(),
                 attempt: attempt.number,
-                threshold: to_u32(attempt.threshold()),
+                threshold: attempt.threshold(),
                 psbt: STANDARD.encode(attempt.psbt()?.as_slice()),
                 cosigners: cosigner_views(attempt.cosigners()),
             })
@@ -181,15 +179,10 @@ impl Application {
 
 fn cosigner_views(parts: Vec<Cosigner>) -> Vec<views::Cosigning> {
     let each = parts.into_iter().map(|part| views::Cosigning {
-        place: to_u32(part.place),
+        place: part.place,
         name: part.name.map(|name| name.to_string()),
         signer: part.signer.map(|signer| signer.to_string()),
         signed: part.signed,
     });
     each.collect()
-}
-
-/// Places and thresholds are at most 10.
-fn to_u32(number: usize) -> u32 {
-    u32::try_from(number).unwrap_or(u32::MAX)
 }

@@ -26,7 +26,7 @@ use strongroom_projections::{
     Report, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
-use super::Application;
+use super::{Application, keys::drill_due_at};
 
 /// Something that is returned with a row if a caller requests the row alone.
 pub enum Detail {
@@ -155,13 +155,13 @@ const DRILL_DUE_AT: Added = Added {
         "drill_due_at",
         "Until when officers should test again that their pieces restore the share.",
     ),
-    read: |application, row| Ok(json!(application.drill_due_at(last_drill(row)?))),
+    read: |_, row| Ok(json!(drill_due_at(last_drill(row)?))),
 };
 
 const DRILL_OVERDUE: Added = Added {
     column: Column::boolean("drill_overdue", "Whether this test is overdue."),
     read: |application, row| {
-        let is_late = application.drill_due_at(last_drill(row)?) < application.bus().now();
+        let is_late = drill_due_at(last_drill(row)?) < application.bus().now();
         Ok((is_late && row.get("in_use") == true).into())
     },
 };
@@ -173,7 +173,7 @@ const UNUSABLE_KEYS: Added = Added {
         "Keys that the signer can't use at the moment, although it answers.",
     ),
     read: |application, row| {
-        let unusable_keys = application.unusable_keys().into_iter();
+        let unusable_keys = application.0.parts.signers.unusable_keys().into_iter();
         let keys_of_signer =
             unusable_keys.filter(|((signer, _), _)| row.text("signer") == signer.to_string());
         let keys = keys_of_signer.map(|((_, key), reason)| json!({ "key": key, "reason": reason }));
@@ -239,14 +239,13 @@ const TRANSFER_CONFIRMATIONS: Added = Added {
         // confirmation, so it is `needed - 1` blocks below that one.
         let waiting = application.worker().waiting(Transfers::NAME, row.text("transaction"));
         let final_height = waiting.and_then(|waiting| waiting.height);
-        let last_height = last_height(application, row)?;
-        let needed = confirmations_needed(application, row)?;
-        let so_far = last_height.zip(needed).zip(final_height).map(
-            |((last_height, needed), final_height)| {
-                last_height.saturating_add(needed).saturating_sub(final_height)
-            },
-        );
-        Ok(json!(so_far))
+        let heights = last_height(application, row)?.zip(final_height);
+        let (Some((last, final_height)), Some(needed)) =
+            (heights, confirmations_needed(application, row)?)
+        else {
+            return Ok(Value::Null);
+        };
+        Ok(last.saturating_add(needed).saturating_sub(final_height).into())
     },
 };
 
@@ -297,10 +296,7 @@ const FINAL_IN: Added = Added {
         let network = network(application, row)?;
         let so_far: Option<u64> = row.read("confirmations_so_far")?;
         let needed: Option<u64> = row.read("confirmations_needed")?;
-        let missing_blocks = needed
-            .zip(so_far)
-            .map(|(needed, so_far)| needed.saturating_sub(so_far))
-            .filter(|blocks| *blocks > 0);
+        let missing_blocks = so_far.and_then(|so_far| needed?.checked_sub(so_far)).filter(|blocks| *blocks > 0);
         Ok(json!(missing_blocks.and_then(|blocks| network?.seconds_for(blocks))))
     },
 };
@@ -318,16 +314,9 @@ const EFFECT: Added = Added {
         let unsigned = row.read("unsigned")?;
         let effect =
             application.bus().read(|state| decode_attempt(state, transfer, key, &unsigned));
-        let payment_json = |payment: &Payment| {
-            json!({
-                "asset": payment.asset, "to": payment.to, "amount": payment.amount,
-            })
-        };
-        let effect_json = |effect: Decoded| {
-            let payments: Vec<_> = effect.payments.iter().map(payment_json).collect();
-            json!({ "payments": payments, "cost": effect.cost })
-        };
-        Ok(json!(effect.map(effect_json)))
+        let Some(Decoded { payments, cost, .. }) = effect else { return Ok(Value::Null) };
+        let payments = payments.iter().map(|Payment { asset, to, amount, .. }| json!({ "asset": asset, "to": to, "amount": amount }));
+        Ok(json!({ "payments": payments.collect::<Value>(), "cost": cost }))
     },
 };
 
@@ -383,7 +372,7 @@ fn confirmations_needed(application: &Application, row: &Row) -> Result<Option<u
     }))
 }
 
-pub const TRANSFER_WAITING: Added = Added {
+const TRANSFER_WAITING: Added = Added {
     column: Column::text(
         "waiting",
         "a signer is offline",
@@ -421,9 +410,7 @@ const UNUSABLE_KEY_COLUMNS: &[Column] = &[
 ];
 
 pub(super) fn added_to(report: &Report) -> &'static [Added] {
-    let report_and_fields = ADDED.iter().find(|(extended, _)| extended.name == report.name);
-    let Some((_, added)) = report_and_fields else { return &[] };
-    added
+    ADDED.iter().find(|(extended, _)| extended.name == report.name).map_or(&[], |(_, added)| added)
 }
 
 /// All columns that callers see: the report's own, and the added fields.
@@ -450,10 +437,8 @@ pub fn transfer_streams(row: &Row) -> Vec<String> {
     let proposal = row.get("proposal").as_str().map(|id| format!("proposal-{id}"));
     let transfer: Option<TransferId> = row.text("transaction").parse().ok();
     let clearance = transfer.map(|id| format!("clearance-{}", About::Transfer(id).id()));
-    [Some(format!("transfer-{}", row.text("transaction"))), proposal, clearance]
-        .into_iter()
-        .flatten()
-        .collect()
+    let own = format!("transfer-{}", row.text("transaction"));
+    [own].into_iter().chain(proposal).chain(clearance).collect()
 }
 
 fn protocol(name: &str) -> Option<Protocol> {

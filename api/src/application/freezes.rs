@@ -6,8 +6,9 @@
 
 use serde::Deserialize;
 use serde_json::json;
+use strongroom_chains::parse_address;
 use strongroom_domain::{
-    Address, ClientId, Command, FreezeId, KeyId, Network, Timestamp, TransferId, WalletId,
+    ClientId, Command, FreezeId, KeyId, Network, Timestamp, TransferId, WalletId,
     charter::Role,
     freeze::{self, FreezeScope},
     key::Halted,
@@ -32,7 +33,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Officer])
             .step_up()
             .under_load(Load::NeverRefused)
-            .answers(201, "The freeze is in force."),
+            .status(201),
         post("stop-transfer", "/api/v1/transactions/{id}/stop", Application::stop_transfer)
             .says(
                 "Stops a transfer for which no signer was asked to sign yet.",
@@ -40,8 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused)
-            .answers(200, "The transfer is stopped."),
+            .under_load(Load::NeverRefused),
         post("quarantine-key", "/api/v1/keys/{id}/quarantine", Application::quarantine_key)
             .says(
                 "Quarantines a key: no signer uses it any more.",
@@ -49,8 +49,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Officer])
             .step_up()
-            .under_load(Load::NeverRefused)
-            .answers(200, "The key is quarantined."),
+            .under_load(Load::NeverRefused),
     ]
 }
 
@@ -95,12 +94,20 @@ pub(super) struct StatedReason {
 impl Application {
     async fn freeze(self, call: Call<SetFreeze>) -> Result<views::FreezeSet, Failure> {
         let Call { caller, request, once, .. } = call;
-        let scope = scope(request.scope)?;
+        let scope = match request.scope {
+            Freezing::Wallet(id) => FreezeScope::Wallet(WalletId(id)),
+            Freezing::Client(id) => FreezeScope::Client(ClientId(id)),
+            Freezing::Everything => FreezeScope::Everything,
+            Freezing::Destination { network, address } => {
+                let address = parse_address(network, &address)
+                    .map_err(|error| Failure::Address(error.to_string()))?;
+                FreezeScope::Destination { network, address }
+            }
+        };
         let freeze = FreezeId(Uuid::now_v7());
         let response = json!({ "freeze": freeze, "covers": scope.to_string() });
         let set = freeze::Set { freeze, scope, person: caller.person, reason: request.reason };
-        let command = Command::Freeze(set);
-        self.answer(&caller, once, command, response).await
+        self.answer(&caller, once, Command::Freeze(set), response).await
     }
 
     /// Refused after the first signer was asked to sign.
@@ -127,22 +134,6 @@ impl Application {
         let halted = Halted { person: caller.person, reason: request.reason };
         self.answer(&caller, once, Command::HaltKey { key, halted }, json!({ "key": key })).await
     }
-}
-
-fn scope(request: Freezing) -> Result<FreezeScope, Failure> {
-    Ok(match request {
-        Freezing::Wallet(id) => FreezeScope::Wallet(WalletId(id)),
-        Freezing::Client(id) => FreezeScope::Client(ClientId(id)),
-        Freezing::Everything => FreezeScope::Everything,
-        Freezing::Destination { network, address } => {
-            FreezeScope::Destination { network, address: destination(network, &address)? }
-        }
-    })
-}
-
-fn destination(network: Network, address: &str) -> Result<Address, Failure> {
-    strongroom_chains::parse_address(network, address)
-        .map_err(|error| Failure::Address(error.to_string()))
 }
 
 /// How many rows the queue shows.

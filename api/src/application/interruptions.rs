@@ -25,8 +25,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(OPERATORS)
         .under_load(Load::BeforeOthers)
-        .list_of::<views::Interruption>()
-        .answers(200, "What stops all of them comes first."),
+        .list_of::<views::Interruption>(),
     ]
 }
 
@@ -34,13 +33,21 @@ impl Application {
     /// Returns first what stops all of them.
     pub fn interruptions(&self) -> Vec<views::Interruption> {
         let mut interruptions: Vec<_> = self.unsigned_log().into_iter().collect();
-        let (frozen, payers) = self.bus().read(|state| {
-            let frozen = state.freezes.standing().map(|(_, frozen)| interruption(state, frozen));
-            let payers = state.keys.values().filter_map(|key| Payer::of(state, key));
-            (frozen.collect::<Vec<_>>(), payers.collect::<Vec<_>>())
+        let keys: Vec<KeyId> = self.bus().read(|state| {
+            interruptions
+                .extend(state.freezes.standing().map(|(_, frozen)| interruption(state, frozen)));
+            state
+                .keys
+                .iter()
+                .filter(|(_, key)| paying_wallet(key).is_some())
+                .map(|(id, _)| *id)
+                .collect()
         });
-        interruptions.extend(frozen);
-        interruptions.extend(payers.into_iter().filter_map(|payer| self.stopped_payer(payer)));
+        for key in keys {
+            // The signers are asked while the state isn't locked.
+            let able = self.0.parts.signers.able_signers(key);
+            interruptions.extend(self.bus().read(|state| stopped_wallet(state, key, &able)));
+        }
         interruptions.sort_by_key(|interruption| !interruption.everything);
         interruptions
     }
@@ -50,68 +57,42 @@ impl Application {
             Ok(_) => self.checkpoints().health().trouble,
             Err(missing) => Some(missing.to_string()),
         };
-        Some(views::Interruption {
-            covers: FreezeScope::Everything.to_string(),
-            label: None,
-            everything: true,
-            reason: format!(
-                "too few witnesses sign the log, so signers sign nothing: {}",
-                trouble?
-            ),
-        })
-    }
-
-    fn stopped_payer(&self, payer: Payer) -> Option<views::Interruption> {
-        let reason = match payer.signers {
-            None => "its key is quarantined".to_owned(),
-            Some(Needed { threshold, trusted }) => {
-                let able =
-                    self.0.parts.signers.able_signers(payer.key).intersection(&trusted).count();
-                if able >= threshold {
-                    return None;
-                }
-                format!("its key needs {threshold} signers, but only {able} can sign")
-            }
-        };
-        let covers = FreezeScope::Wallet(payer.wallet).to_string();
-        Some(views::Interruption { covers, label: payer.label, everything: false, reason })
+        let reason =
+            format!("too few witnesses sign the log, so signers sign nothing: {}", trouble?);
+        let covers = FreezeScope::Everything.to_string();
+        Some(views::Interruption { covers, label: None, everything: true, reason })
     }
 }
 
-/// A wallet whose key signers hold.
-struct Payer {
-    wallet: WalletId,
-    label: Option<String>,
+/// The key's wallet. `None` if nothing is paid from it any more, or if people sign for it.
+fn paying_wallet(key: &Key) -> Option<WalletId> {
+    let existing = key.existing().ok()?;
+    existing
+        .wallet
+        .filter(|_| !existing.retired && existing.plan.protocol.custody() != Custody::Cosigners)
+}
+
+/// `able` are the signers that can use the key now.
+fn stopped_wallet(
+    state: &State,
     key: KeyId,
-    /// `None`: the key is quarantined.
-    signers: Option<Needed>,
-}
-
-struct Needed {
-    threshold: usize,
-    /// The key's holders that no officer has quarantined.
-    trusted: BTreeSet<SignerId>,
-}
-
-impl Payer {
-    /// `None` if nothing is paid from the wallet any more, or if people sign for it.
-    fn of(state: &State, key: &Key) -> Option<Self> {
-        let existing = key.existing().ok()?;
-        if existing.retired || existing.plan.protocol.custody() == Custody::Cosigners {
-            return None;
+    able: &BTreeSet<SignerId>,
+) -> Option<views::Interruption> {
+    let key = state.keys.get(&key)?;
+    let wallet = paying_wallet(key)?;
+    let existing = key.existing().ok()?;
+    let threshold = usize::from(existing.plan.threshold);
+    let trusted = BTreeSet::from_iter(trusted_holders(state, existing));
+    let reason = match able.intersection(&trusted).count() {
+        _ if matches!(key, Key::Quarantined(_)) => "its key is quarantined".to_owned(),
+        count if count < threshold => {
+            format!("its key needs {threshold} signers, but only {count} can sign")
         }
-        let wallet = existing.wallet?;
-        let needed = || Needed {
-            threshold: existing.plan.threshold.into(),
-            trusted: trusted_holders(state, existing).into_iter().collect(),
-        };
-        Some(Self {
-            wallet,
-            label: state.labels.of(Labelled::Wallet(wallet)).map(ToString::to_string),
-            key: existing.plan.key,
-            signers: (!matches!(key, Key::Quarantined(_))).then(needed),
-        })
-    }
+        _ => return None,
+    };
+    let covers = FreezeScope::Wallet(wallet).to_string();
+    let label = state.labels.of(Labelled::Wallet(wallet)).map(ToString::to_string);
+    Some(views::Interruption { covers, label, everything: false, reason })
 }
 
 fn interruption(state: &State, frozen: &Frozen) -> views::Interruption {

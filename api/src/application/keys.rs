@@ -1,4 +1,8 @@
-//! Keys: new ones, backups of their shares, and what cosigners of multisig keys prove.
+//! Keys: new ones, changes of their holders, backups of their shares, and what cosigners of multisig keys prove. One
+//! officer can put a signer into quarantine. Quorums decide the rest: here people only ask, and `approvals.rs` takes the
+//! answers.
+
+use std::collections::BTreeSet;
 
 use serde::Deserialize;
 use serde_json::json;
@@ -17,7 +21,10 @@ use strongroom_domain::{
         ActiveKey, BackedUp, CeremonyPlan, Cosigner, CosignerProven, Custody, Proof, Protocol,
         RecoveryDrilled,
     },
+    planned_change,
     policy::Label,
+    restoring_change,
+    signer::Quarantined,
     statement,
 };
 use utoipa::ToSchema;
@@ -25,9 +32,11 @@ use uuid::Uuid;
 
 use super::{
     Application, Call, Failure, Operation,
+    freezes::StatedReason,
     operation::{get, post},
     views,
 };
+use crate::authorisation::Load;
 
 /// The operations of this file.
 pub(super) fn operations() -> Vec<Operation> {
@@ -39,7 +48,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .step_up()
-            .answers(202, "People can approve it now."),
+            .status(202),
         post("record-backup", "/api/v1/keys/{id}/backups", Application::record_backup)
             .says(
                 "Records the backup of a signer's share.",
@@ -47,7 +56,7 @@ pub(super) fn operations() -> Vec<Operation> {
                  did so.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
-            .answers(201, "The backup is recorded."),
+            .status(201),
         post("record-drill", "/api/v1/keys/{id}/drills", Application::record_drill)
             .says(
                 "Records a successful test of a backup.",
@@ -55,24 +64,42 @@ pub(super) fn operations() -> Vec<Operation> {
                  so.",
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
-            .answers(201, "The test is recorded."),
+            .status(201),
         get("read-key-proof", "/api/v1/keys/{id}/proof", |application, call| async move {
             application.key_proof(call.id()?)
         })
-        .says("Returns what the cosigners of a multisig key sign to show that they can sign.", "")
-        .answers(200, "The text, and who has signed it."),
+        .says("Returns what the cosigners of a multisig key sign to show that they can sign.", ""),
         post("prove-cosigner", "/api/v1/keys/{id}/proof", Application::prove_cosigner)
             .says("Records that a cosigner of a multisig key can sign.", "")
             .roles(&[Role::Initiator, Role::KeyCustodian])
-            .answers(201, "The signature is recorded."),
+            .status(201),
         get("read-descriptor", "/api/v1/wallets/{id}/descriptor", |application, call| async move {
             application.descriptor(call.id()?)
         })
         .says(
             "Returns what other wallet software needs to watch or to recover a multisig wallet.",
             "",
+        ),
+        post("change-key", "/api/v1/keys/{id}/changes", Application::request_change)
+            .says(
+                "Proposes to change the signers that hold a key.",
+                "The public key and the addresses stay as they are.",
+            )
+            .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
+            .step_up()
+            .status(202),
+        post(
+            "quarantine-signer",
+            "/api/v1/signers/{id}/quarantine",
+            Application::quarantine_signer,
         )
-        .answers(200, "All public keys of the wallet, and their rules."),
+        .says(
+            "Quarantines a signer: no other signer works with it any more.",
+            "One officer can do this at once. Only a quorum can release the signer.",
+        )
+        .roles(&[Role::Officer])
+        .step_up()
+        .under_load(Load::NeverRefused),
     ]
 }
 
@@ -107,17 +134,6 @@ struct NewCosigner {
     key: String,
 }
 
-impl NewCosigner {
-    /// Converts the key to the form that the log uses.
-    fn canonical(self, shape: Shape, networks: &[&Chain]) -> Result<Cosigner, Failure> {
-        let Self { name, key } = self;
-        match KeyExpression::import(&key, shape, networks) {
-            Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
-            Err(error) => Err(Failure::Malformed(format!("the key of cosigner {name}: {error}"))),
-        }
-    }
-}
-
 impl Application {
     async fn request_key(self, call: Call<RequestKey>) -> Result<views::KeyRequested, Failure> {
         let Call { caller, request, once, .. } = call;
@@ -135,7 +151,14 @@ impl Application {
         });
         // Other keys have no shape. The command refuses cosigners of them, so any shape will do here.
         let shape = shape_of(protocol).unwrap_or(Shape::P2wsh);
-        let cosigners = cosigners.into_iter().map(|cosigner| cosigner.canonical(shape, &networks));
+        let cosigners = cosigners.into_iter().map(|NewCosigner { name, key }| {
+            match KeyExpression::import(&key, shape, &networks) {
+                Ok(key) => Ok(Cosigner { name, key: key.to_string() }),
+                Err(error) => {
+                    Err(Failure::Malformed(format!("the key of cosigner {name}: {error}")))
+                }
+            }
+        });
         let cosigners = cosigners.collect::<Result<Vec<_>, _>>()?;
         let command = Command::RequestKey { proposal, plan, cosigners, maker, expires_at };
         let response = json!({
@@ -161,7 +184,10 @@ struct RecordDrill(RecoveryDrilled);
 
 impl Application {
     /// Records a signer's signed statement that it split its share among officers.
-    async fn record_backup(self, call: Call<RecordBackup>) -> Result<views::WordRecorded, Failure> {
+    async fn record_backup(
+        self,
+        call: Call<RecordBackup>,
+    ) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordBackup(backed_up), once, .. } = call;
         let signer = backed_up.signer;
@@ -181,41 +207,32 @@ impl Application {
     }
 
     /// Records a signer's signed statement that the officers' pieces restored its share.
-    async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::WordRecorded, Failure> {
+    async fn record_drill(self, call: Call<RecordDrill>) -> Result<views::BackupRecorded, Failure> {
         let key: KeyId = call.id()?;
         let Call { caller, request: RecordDrill(drilled), once, .. } = call;
         let response = json!({ "key": key, "signer": drilled.signer });
         self.answer(&caller, once, Command::DrillKey { key, drilled }, response).await
     }
 
-    /// `last` is the time of the backup, or of its last test.
-    pub fn drill_due_at(&self, last: Timestamp) -> Timestamp {
-        last.plus_seconds(self.0.parts.drill_every_s)
-    }
-
     /// Returns how many tests of backups are overdue, and how many shares in use have no backup.
     pub fn backup_counts(&self) -> (usize, usize) {
         let now = self.bus().now();
         self.bus().read(|state| {
-            let mut overdue = 0_usize;
-            let mut missing = 0_usize;
-            for active in state.keys.values().filter_map(|key| key.existing().ok()) {
-                if active.plan.protocol.custody() != Custody::Shares {
-                    continue;
-                }
-                for holder in active.holders.values() {
-                    let backup = active.backups.get(holder);
-                    let Some(backup) = backup.filter(|backup| backup.epoch == active.epoch) else {
-                        missing = missing.saturating_add(1);
-                        continue;
-                    };
-                    let last = active.drilled.get(holder).copied().unwrap_or(backup.taken_at);
-                    if self.drill_due_at(last) < now {
-                        overdue = overdue.saturating_add(1);
-                    }
-                }
-            }
-            (overdue, missing)
+            let keys = state.keys.values().filter_map(|key| key.existing().ok());
+            let in_shares = keys.filter(|key| key.plan.protocol.custody() == Custody::Shares);
+            let due_times: Vec<_> = in_shares
+                .flat_map(|key| {
+                    key.holders.values().map(move |holder| {
+                        let backup =
+                            key.backups.get(holder).filter(|backup| backup.epoch == key.epoch)?;
+                        Some(drill_due_at(
+                            key.drilled.get(holder).copied().unwrap_or(backup.taken_at),
+                        ))
+                    })
+                })
+                .collect();
+            let overdue = due_times.iter().flatten().filter(|due_at| **due_at < now).count();
+            (overdue, due_times.iter().filter(|due_at| due_at.is_none()).count())
         })
     }
 }
@@ -260,7 +277,7 @@ impl Application {
                 name: places.name(index).map(ToString::to_string),
                 signer: places.signer(index).map(|signer| signer.to_string()),
                 key: key.to_string(),
-                shown: active.parts.contains_key(&place),
+                proven: active.parts.contains_key(&place),
             }
         });
         Ok(views::CosignerStatement {
@@ -286,7 +303,7 @@ impl Application {
         verify_cosigner(&places.descriptor, index, epoch, &statement, &signature)
             .map_err(|error| Failure::Malformed(error.to_string()))?;
         let proven = CosignerProven { epoch, place, signature };
-        let response = json!({ "key": key, "place": place.to_string() });
+        let response = json!({ "key": key, "place": place });
         self.answer(&caller, once, Command::ProveCosigner { key, proven }, response).await
     }
 
@@ -323,4 +340,74 @@ fn places_of(active: &ActiveKey) -> Result<Places, Failure> {
             Failure::Corrupt(format!("the key {} in the log is damaged: {error}", active.plan.key))
         }
     })
+}
+
+/// The change of the signers that hold a key. If nobody leaves and nobody joins, all get new shares, and older
+/// shares become useless.
+#[derive(Clone, Debug, Default, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct RequestChange {
+    /// The signers that stop holding the key.
+    #[serde(default)]
+    #[schema(value_type = Vec<Uuid>)]
+    dropped: BTreeSet<SignerId>,
+    /// The signer that starts to hold the key.
+    #[serde(default)]
+    #[schema(value_type = Option<Uuid>)]
+    joining: Option<SignerId>,
+    /// Whether officers restore the lost signer's share from its backup at the new signer
+    /// (`strongroom-signer restore`). Default: the other signers generate the new share.
+    #[serde(default)]
+    restore: bool,
+    /// How many seconds people have to answer. Default: the longest time that the policy allows.
+    expires_in_s: Option<u64>,
+}
+
+impl Application {
+    /// Asks a quorum to change the holders of a key.
+    async fn request_change(
+        self,
+        call: Call<RequestChange>,
+    ) -> Result<views::KeyChangeRequested, Failure> {
+        let key: KeyId = call.id()?;
+        let Call { caller, request, once, .. } = call;
+        let RequestChange { dropped, joining, restore, expires_in_s } = request;
+        let change = if restore {
+            // A backup has the share of one signer, which one new signer takes over.
+            let lost = dropped.first().copied().filter(|_| dropped.len() == 1);
+            let Some((lost, successor)) = lost.zip(joining) else {
+                let reason =
+                    "`restore` needs exactly one signer in `dropped`, and one in `joining`";
+                return Err(Failure::Malformed(reason.to_owned()));
+            };
+            self.bus().read(|state| restoring_change(state, key, lost, successor))?
+        } else {
+            self.bus().read(|state| planned_change(state, key, dropped, joining))?
+        };
+        let proposal = ProposalId(self.bus().new_id());
+        let expires_at = self.expiry(expires_in_s);
+        let response = json!({
+            "key": key, "proposal": proposal, "expires_at": expires_at.to_string(),
+            "change": &change,
+        });
+        let maker = caller.person;
+        let command = Command::RequestKeyChange { proposal, change, maker, expires_at };
+        self.answer(&caller, once, command, response).await
+    }
+
+    async fn quarantine_signer(
+        self,
+        call: Call<StatedReason>,
+    ) -> Result<views::SignerQuarantined, Failure> {
+        let signer: SignerId = call.id()?;
+        let Call { caller, request, once, .. } = call;
+        let quarantined = Quarantined { person: caller.person, reason: request.reason };
+        let command = Command::QuarantineSigner { signer, quarantined };
+        self.answer(&caller, once, command, json!({ "signer": signer })).await
+    }
+}
+
+/// Officers should test a backup again 90 days after it was made or last tested.
+pub(super) fn drill_due_at(last: Timestamp) -> Timestamp {
+    last.plus_seconds(90 * 86_400)
 }

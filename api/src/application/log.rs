@@ -1,12 +1,12 @@
 //! The log, byte by byte as it is stored, and the proofs with which others can check it.
 
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 
 use futures::{Stream, TryStreamExt as _, stream};
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::checkpoints::CosignedCheckpoint;
-use strongroom_domain::{Head, TransferId, charter::Role};
+use strongroom_domain::{TransferId, charter::Role};
 use strongroom_ledger::{Digest, NoteError, Receipt, Tile};
 use strongroom_projections::TRANSFERS;
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};
@@ -40,20 +40,17 @@ pub(super) fn operations() -> Vec<Operation> {
             "To follow the log, send `cursor` of each answer as `after` of the next request. Then \
              you get each entry once, and miss none.",
         )
-        .roles(LOG_READERS)
-        .answers(200, "Some entries."),
+        .roles(LOG_READERS),
         get("read-log-head", "/api/v1/log/head", |application, _| async move {
             Ok(application.log_head())
         })
         .says("Returns the number and the hash of the log's newest entry.", "")
-        .roles(&Role::ALL)
-        .answers(200, "The newest entry."),
+        .roles(&Role::ALL),
         get("read-log-checkpoint", "/api/v1/log/checkpoint", |application, _| async move {
             application.checkpoint_view()
         })
         .says("Returns the newest checkpoint in JSON, and which witnesses don't answer.", "")
-        .roles(&Role::ALL)
-        .answers(200, "The checkpoint."),
+        .roles(&Role::ALL),
     ]
 }
 
@@ -119,7 +116,7 @@ impl Application {
     }
 
     /// Returns every entry after a position, and then new ones. It checks `may_read` before each batch,
-    /// because the caller's token may have been revoked.
+    /// because the caller's token may have been revoked, or its owner may have lost a role.
     pub fn follow<F, A>(
         &self,
         after: u64,
@@ -130,24 +127,23 @@ impl Application {
         A: Future<Output = Result<(), Failure>> + Send,
     {
         let subscription = self.bus().log().subscribe(position_after(after)?);
-        let batches = stream::try_unfold(
-            (subscription, may_read),
-            |(mut subscription, may_read)| async move {
-                let Some(entries) = next_batch(&mut subscription).await? else { return Ok(None) };
-                may_read().await?;
-                Ok::<_, Failure>(Some((entries, (subscription, may_read))))
-            },
-        );
-        Ok(batches.map_ok(|entries| stream::iter(entries.into_iter().map(Ok))).try_flatten())
+        let next_batch = |(mut subscription, may_read): (Subscription, F)| async move {
+            let batch = match subscription.next_batch().await {
+                Err(ReadError::Closed) => return Ok(None),
+                batch => batch?,
+            };
+            may_read().await?;
+            let entries: Vec<_> = batch.iter().map(entry_view).map(Ok).collect();
+            Ok::<_, Failure>(Some((stream::iter(entries), (subscription, may_read))))
+        };
+        Ok(stream::try_unfold((subscription, may_read), next_batch).try_flatten())
     }
 
     /// Returns the reason why the reports lack the newest entries of the log, or `None` if they have all of them.
     pub async fn why_reports_lag(&self) -> Result<Option<String>, Failure> {
-        let head: Result<Head, Failure> = self.read(|view| view.head()).await;
-        match head {
-            Ok(_) => Ok(None),
+        match self.read(|view| view.head()).await {
             Err(Failure::Unavailable(reason)) => Ok(Some(reason)),
-            Err(failure) => Err(failure),
+            result => result.map(|_| None),
         }
     }
 
@@ -156,22 +152,11 @@ impl Application {
         if let Some(reason) = self.worker().fatal_error() {
             return Err(Failure::Unavailable(reason));
         }
-        let _: Head = self.read(|view| view.head()).await?;
+        self.read(|view| view.head()).await?;
         Ok(match self.checkpoints().health().trouble {
             None => "ready\n".to_owned(),
             Some(reason) => format!("ready\nno new checkpoint: {reason}\n"),
         })
-    }
-}
-
-/// Waits for new entries. Returns `None` if the log was closed.
-async fn next_batch(
-    subscription: &mut Subscription,
-) -> Result<Option<Vec<views::LogEntry>>, Failure> {
-    match subscription.next_batch().await {
-        Ok(batch) => Ok(Some(batch.iter().map(entry_view).collect())),
-        Err(ReadError::Closed) => Ok(None),
-        Err(error) => Err(error.into()),
     }
 }
 
@@ -193,9 +178,6 @@ fn entry_view(record: &Record) -> views::LogEntry {
     }
 }
 
-/// The type of an entry's length in a bundle (C2SP tlog-tiles).
-type Length = u16;
-
 impl Application {
     /// Returns the newest checkpoint that enough witnesses have cosigned.
     pub fn checkpoint(&self) -> Result<Arc<CosignedCheckpoint>, Failure> {
@@ -210,55 +192,21 @@ impl Application {
         let checkpoint = self.checkpoint()?;
         let health = self.checkpoints().health();
         let entries = self.bus().log().head().position.get();
-        let age = checkpoint.since.elapsed().unwrap_or_default();
+        let age_s = |time: SystemTime| time.elapsed().unwrap_or_default().as_secs();
+        let cosigned_by = checkpoint.cosigners.iter().map(|cosigner| cosigner.name.to_string());
+        let answer = |(name, at)| views::WitnessAnswer { name, age_s: age_s(at) };
+        let silent = |(name, reason)| views::SilentWitness { name, reason };
         Ok(views::Checkpoint {
             origin: checkpoint.origin.clone(),
             size: checkpoint.head.size,
             root: checkpoint.head.root.to_string(),
             entries,
-            age_s: age.as_secs(),
-            cosigned_by: checkpoint
-                .cosigners
-                .iter()
-                .map(|cosigner| cosigner.name.to_string())
-                .collect(),
-            answers: health
-                .cosigned_at
-                .into_iter()
-                .map(|(name, at)| views::WitnessAnswer {
-                    name,
-                    age_s: at.elapsed().unwrap_or_default().as_secs(),
-                })
-                .collect(),
-            silent: health
-                .silent
-                .into_iter()
-                .map(|(name, reason)| views::SilentWitness { name, reason })
-                .collect(),
+            age_s: age_s(checkpoint.since),
+            cosigned_by: cosigned_by.collect(),
+            answers: health.cosigned_at.into_iter().map(answer).collect(),
+            silent: health.silent.into_iter().map(silent).collect(),
             trouble: health.trouble,
         })
-    }
-
-    /// Returns the metrics about checkpoints, in the text format of Prometheus.
-    pub(super) fn checkpoint_metrics(&self) -> String {
-        let health = self.checkpoints().health();
-        let published = self.checkpoints().published();
-        let size = published.as_ref().map_or(0, |checkpoint| checkpoint.head.size);
-        let cosigned = published.as_ref().map_or(0, |checkpoint| checkpoint.cosigners.len());
-        let age = published
-            .map_or(0, |checkpoint| checkpoint.since.elapsed().unwrap_or_default().as_secs());
-        let metrics = [
-            ("size", "gauge", size),
-            ("age_seconds", "gauge", age),
-            ("cosignatures", "gauge", u64::try_from(cosigned).unwrap_or(u64::MAX)),
-            ("rounds_total", "counter", health.counted),
-            ("rounds_failed_total", "counter", health.failed),
-        ];
-        let text = |(name, kind, value): (&str, &str, u64)| {
-            let metric = format!("strongroom_checkpoint_{name}");
-            format!("# TYPE {metric} {kind}\n{metric} {value}\n")
-        };
-        metrics.into_iter().map(text).collect()
     }
 
     /// Returns the witnesses, and how many of them must cosign a checkpoint (C2SP tlog-policy).
@@ -301,9 +249,7 @@ impl Application {
     /// Parses the name of a tile that a checkpoint covers completely. Errors name it as in the request, by
     /// `requested_path`.
     fn published_tile(&self, text: &str, requested_path: &str) -> Result<Tile, Failure> {
-        let tile: Tile = text.parse().map_err(|error: strongroom_ledger::tree::TileError| {
-            Failure::Malformed(error.to_string())
-        })?;
+        let tile = text.parse::<Tile>().map_err(|error| Failure::Malformed(error.to_string()))?;
         let size = self.checkpoints().published().map_or(0, |checkpoint| checkpoint.head.size);
         let is_published = tile.leaves().is_some_and(|(_, end)| end <= size);
         let missing = || Failure::NotFound { what: "tile", id: requested_path.to_owned() };
@@ -338,8 +284,8 @@ impl Application {
         let log = self.bus().log();
         let missing =
             |position: &u64| Failure::NotFound { what: "entry", id: position.to_string() };
-        let exists = |position: &&u64| **position > 0 && **position <= log.head().position.get();
-        if let Some(position) = positions.iter().find(|position| !exists(position)) {
+        let existing = 1..=log.head().position.get();
+        if let Some(position) = positions.iter().find(|position| !existing.contains(position)) {
             return Err(missing(position));
         }
         let last = positions.last().copied().unwrap_or_default();
@@ -358,7 +304,7 @@ impl Application {
 }
 
 fn append_entry(bundle: &mut Vec<u8>, record: &Record) -> Result<(), Failure> {
-    let length = Length::try_from(record.bytes.len()).map_err(|_long| {
+    let length = u16::try_from(record.bytes.len()).map_err(|_long| {
         Failure::Corrupt(format!("entry {} is too long for a bundle", record.entry.position))
     })?;
     bundle.extend(length.to_be_bytes());

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
+    fmt::{Display, Write as _},
     fs,
     sync::{
         Mutex, PoisonError,
@@ -24,13 +24,9 @@ pub(super) fn operations() -> Vec<Operation> {
         })
         .says("Returns refused commands and requests.", "")
         .roles(&[Role::Officer, Role::Auditor, Role::Administrator])
-        .pages(&["/security/sign-ins"])
-        .answers(200, "What callers tried without success."),
+        .pages(&["/security/sign-ins"]),
     ]
 }
-
-/// The name of a figure about our own node, and how to read it.
-type Gauge = (&'static str, fn(&Liquidity) -> Amount);
 
 /// Counters since the server's start.
 #[derive(Default)]
@@ -46,9 +42,7 @@ impl Metrics {
     /// `not_done` is the rule, or the kind of failure.
     pub fn command(&self, not_done: Option<&'static str>) {
         match not_done {
-            None => {
-                self.done.fetch_add(1, Ordering::Relaxed);
-            }
+            None => _ = self.done.fetch_add(1, Ordering::Relaxed),
             Some(why) => count(&self.not_done, why),
         }
     }
@@ -75,103 +69,10 @@ impl Application {
         let commands = counted(&self.metrics().not_done).into_iter();
         let answers = counted(&self.metrics().answers).into_iter();
         let refused = answers.filter(|(status, _)| (400..500).contains(status));
-        views::Failures {
-            commands: commands
-                .map(|(rule, count)| views::FailedCommands { rule: rule.to_owned(), count })
-                .collect(),
-            requests: refused
-                .map(|(status, count)| views::RefusedRequests { status, count })
-                .collect(),
-        }
-    }
-
-    /// In Prometheus's text format 0.0.4.
-    pub fn metrics_text(&self) -> String {
-        let bus = self.bus();
-        // `opened_at` also has proposals that are approved, until they are carried out.
-        let (open, approved) = bus.read(|state| {
-            let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
-            let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
-            (open, state.opened_at.len().saturating_sub(open))
-        });
-        let log = bus.log().head().position.get();
-        let reached = self.0.parts.projections.head().position;
-        let done = self.metrics().done.load(Ordering::Relaxed);
-        let mut text = self.checkpoint_metrics();
-        text.push_str("# TYPE strongroom_active gauge\nstrongroom_active 1\n");
-        // Writing to a String doesn't fail, so the results are ignored.
-        let _ = write!(
-            text,
-            "# TYPE strongroom_log_position gauge\nstrongroom_log_position {log}\n\
-             # TYPE strongroom_read_model_position gauge\nstrongroom_read_model_position {reached}\n\
-             # TYPE strongroom_proposals_open gauge\nstrongroom_proposals_open {open}\n\
-             # TYPE strongroom_proposals_approved gauge\nstrongroom_proposals_approved {approved}\n\
-             # TYPE strongroom_commands_done_total counter\nstrongroom_commands_done_total {done}\n"
-        );
-        let signers = &self.0.parts.signers;
-        let connected_signers = signers.connected_signers().len();
-        let disconnected_signers = signers.disconnected_signers().len();
-        let unusable_keys = signers.unusable_keys().len();
-        let _ = write!(
-            text,
-            "# TYPE strongroom_signers_reached gauge\nstrongroom_signers_reached {connected_signers}\n\
-             # TYPE strongroom_signers_away gauge\nstrongroom_signers_away {disconnected_signers}\n\
-             # TYPE strongroom_signer_keys_unusable gauge\nstrongroom_signer_keys_unusable {unusable_keys}\n"
-        );
-        text.push_str("# TYPE strongroom_chain_height gauge\n");
-        let nodes = &self.0.parts.nodes;
-        for network in nodes.networks() {
-            if let Some(tip) = nodes.last_tip(network) {
-                let height = tip.height;
-                let _ = writeln!(text, "strongroom_chain_height{{network=\"{network}\"}} {height}");
-            }
-        }
-        let (overdue, missing) = self.backup_counts();
-        let _ = write!(
-            text,
-            "# TYPE strongroom_recovery_drills_overdue gauge\n\
-             strongroom_recovery_drills_overdue {overdue}\n\
-             # TYPE strongroom_shares_without_backup gauge\n\
-             strongroom_shares_without_backup {missing}\n\
-             # TYPE strongroom_commands_not_done_total counter\n"
-        );
-        for (why, count) in counted(&self.metrics().not_done) {
-            let _ = writeln!(text, "strongroom_commands_not_done_total{{why=\"{why}\"}} {count}");
-        }
-        text.push_str("# TYPE strongroom_http_answers_total counter\n");
-        for (status, count) in counted(&self.metrics().answers) {
-            let _ = writeln!(text, "strongroom_http_answers_total{{status=\"{status}\"}} {count}");
-        }
-        text.push_str(&self.own_node_metrics());
-        text.push_str(&self.signer_metrics());
-        text.push_str(&self.safety_metrics());
-        text.push_str(&self.job_metrics());
-        text
-    }
-
-    /// In base units, as of the last comparison with the log.
-    fn own_node_metrics(&self) -> String {
-        let networks = self.0.parts.nodes.networks().into_iter();
-        let own = networks.filter_map(|network| {
-            let (_, liquidity) = self.last_liquidity(network)?;
-            Some((network, liquidity))
-        });
-        let own: Vec<_> = own.collect();
-        let gauges: [Gauge; 3] = [
-            ("balance", |liquidity| liquidity.total),
-            ("can_send", |liquidity| liquidity.can_send),
-            ("can_receive", |liquidity| liquidity.can_receive),
-        ];
-        let mut text = String::new();
-        for (name, value) in gauges {
-            let _ = writeln!(text, "# TYPE strongroom_own_node_{name} gauge");
-            for (network, liquidity) in &own {
-                let value = value(liquidity);
-                let _ =
-                    writeln!(text, "strongroom_own_node_{name}{{network=\"{network}\"}} {value}");
-            }
-        }
-        text
+        let commands =
+            commands.map(|(rule, count)| views::FailedCommands { rule: rule.to_owned(), count });
+        let requests = refused.map(|(status, count)| views::RefusedRequests { status, count });
+        views::Failures { commands: commands.collect(), requests: requests.collect() }
     }
 
     /// Returns what the connected signers say about their machines.
@@ -179,85 +80,165 @@ impl Application {
         self.0.parts.signers.figures()
     }
 
-    /// The figures of each configured signer. One that isn't connected has only the first.
-    fn signer_metrics(&self) -> String {
-        let signers = &self.0.parts.signers;
-        let positions = signers.positions();
-        let mut configured: BTreeSet<_> = signers.disconnected_signers().into_keys().collect();
-        configured.extend(positions.keys());
-        let figures = signers.figures();
-        let head = self.bus().log().head().position.get();
-        let mut connected = "# TYPE strongroom_signer_connected gauge\n".to_owned();
-        let mut behind = "# TYPE strongroom_signer_entries_behind gauge\n".to_owned();
-        let mut info = "# TYPE strongroom_signer_info gauge\n".to_owned();
-        let mut disk = "# TYPE strongroom_signer_disk_free_bytes gauge\n".to_owned();
-        for signer in configured {
-            let name = self.signer_label(signer).unwrap_or_else(|| signer.to_string());
-            let label = format!("signer=\"{}\"", name.replace('\\', "\\\\").replace('"', "\\\""));
-            let is_connected = u8::from(positions.contains_key(&signer));
-            let _ = writeln!(connected, "strongroom_signer_connected{{{label}}} {is_connected}");
-            if let Some(position) = positions.get(&signer) {
-                let count = head.saturating_sub(*position);
-                let _ = writeln!(behind, "strongroom_signer_entries_behind{{{label}}} {count}");
-            }
-            let Some(SignerFigures { version, free_bytes }) = figures.get(&signer) else {
-                continue;
-            };
-            let _ = writeln!(info, "strongroom_signer_info{{{label},version=\"{version}\"}} 1");
-            if let Some(bytes) = free_bytes {
-                let _ = writeln!(disk, "strongroom_signer_disk_free_bytes{{{label}}} {bytes}");
-            }
-        }
-        [connected, behind, info, disk].concat()
+    /// In Prometheus's text format 0.0.4.
+    pub fn metrics_text(&self) -> String {
+        let mut text = MetricsText::default();
+        text.single("strongroom_active", 1);
+        self.log_metrics(&mut text);
+        self.request_metrics(&mut text);
+        self.node_metrics(&mut text);
+        self.signer_metrics(&mut text);
+        self.safety_metrics(&mut text);
+        self.job_metrics(&mut text);
+        text.0
     }
 
-    /// The interruptions of withdrawals, and the age of the last backup, which is infinite if there is none.
-    fn safety_metrics(&self) -> String {
-        let interruptions = self.interruptions();
-        let everything =
-            interruptions.iter().filter(|interruption| interruption.everything).count();
-        let some = interruptions.len().saturating_sub(everything);
-        let backed_up_at = fs::metadata(&self.0.parts.last_backup).and_then(|file| file.modified());
-        let age = backed_up_at.map_or_else(
-            |_missing| "+Inf".to_owned(),
-            |time| time.elapsed().unwrap_or_default().as_secs().to_string(),
+    fn log_metrics(&self, text: &mut MetricsText) {
+        text.single("strongroom_log_position", self.bus().log().head().position.get());
+        text.single("strongroom_read_model_position", self.0.parts.projections.head().position);
+        let published = self.checkpoints().published();
+        let (size, age_s, cosignatures) = published.map_or((0, 0, 0), |checkpoint| {
+            let age = checkpoint.since.elapsed().unwrap_or_default();
+            (checkpoint.head.size, age.as_secs(), checkpoint.cosigners.len())
+        });
+        text.single("strongroom_checkpoint_size", size);
+        text.single("strongroom_checkpoint_age_seconds", age_s);
+        text.single("strongroom_checkpoint_cosignatures", cosignatures);
+        let health = self.checkpoints().health();
+        text.single("strongroom_checkpoint_rounds_total", health.counted);
+        text.single("strongroom_checkpoint_rounds_failed_total", health.failed);
+    }
+
+    fn request_metrics(&self, text: &mut MetricsText) {
+        // `opened_at` also has proposals that are approved, until they are carried out.
+        self.bus().read(|state| {
+            let proposals = state.opened_at.keys().filter_map(|id| state.proposals.get(id));
+            let open = proposals.filter(|proposal| matches!(proposal, Proposal::Open(_))).count();
+            text.single("strongroom_proposals_open", open);
+            text.single(
+                "strongroom_proposals_approved",
+                state.opened_at.len().saturating_sub(open),
+            );
+        });
+        let Metrics { done, not_done, answers } = self.metrics();
+        text.single("strongroom_commands_done_total", done.load(Ordering::Relaxed));
+        text.by_label("strongroom_commands_not_done_total", "reason", counted(not_done));
+        text.by_label("strongroom_http_responses_total", "status", counted(answers));
+    }
+
+    /// The figures of our own nodes are in base units, as of the last comparison with the log.
+    fn node_metrics(&self, text: &mut MetricsText) {
+        let nodes = &self.0.parts.nodes;
+        let height = |network| Some((network, nodes.last_tip(network)?.height));
+        text.by_label(
+            "strongroom_chain_height",
+            "network",
+            nodes.networks().into_iter().filter_map(height),
         );
-        format!(
-            "# TYPE strongroom_interruptions gauge\n\
-             strongroom_interruptions{{covers=\"everything\"}} {everything}\n\
-             strongroom_interruptions{{covers=\"some\"}} {some}\n\
-             # TYPE strongroom_backup_age_seconds gauge\nstrongroom_backup_age_seconds {age}\n"
-        )
+        let mut own_nodes = |name, read: fn(&Liquidity) -> Amount| {
+            let value = |network| Some((network, read(&self.last_liquidity(network)?.1)));
+            text.by_label(name, "network", nodes.networks().into_iter().filter_map(value));
+        };
+        own_nodes("strongroom_own_node_balance", |liquidity| liquidity.total);
+        own_nodes("strongroom_own_node_can_send", |liquidity| liquidity.can_send);
+        own_nodes("strongroom_own_node_can_receive", |liquidity| liquidity.can_receive);
+    }
+
+    fn signer_metrics(&self, text: &mut MetricsText) {
+        let signers = &self.0.parts.signers;
+        let away = signers.disconnected_signers();
+        text.single("strongroom_signers_reached", signers.connected_signers().len());
+        text.single("strongroom_signers_away", away.len());
+        text.single("strongroom_signer_keys_unusable", signers.unusable_keys().len());
+        let name =
+            |signer: &SignerId| self.signer_label(*signer).unwrap_or_else(|| signer.to_string());
+        let positions = signers.positions();
+        let configured: BTreeSet<_> = away.keys().chain(positions.keys()).collect();
+        let connected = |signer| (name(signer), u8::from(positions.contains_key(signer)));
+        text.by_label(
+            "strongroom_signer_connected",
+            "signer",
+            configured.into_iter().map(connected),
+        );
+        let head = self.bus().log().head().position.get();
+        let behind = positions.iter().map(|(signer, at)| (name(signer), head.saturating_sub(*at)));
+        text.by_label("strongroom_signer_entries_behind", "signer", behind);
+        let figures = signers.figures();
+        let versions = figures.iter().map(|(signer, SignerFigures { version, .. })| {
+            (format!("{{{},{}}}", label("signer", name(signer)), label("version", version)), 1)
+        });
+        text.family("strongroom_signer_info", versions);
+        let free = figures.iter().filter_map(|(signer, own)| Some((name(signer), own.free_bytes?)));
+        text.by_label("strongroom_signer_disk_free_bytes", "signer", free);
+    }
+
+    /// The interruptions of withdrawals, and backups. The age of the last one is infinite if there is none.
+    fn safety_metrics(&self, text: &mut MetricsText) {
+        let (everything, some): (Vec<_>, Vec<_>) =
+            self.interruptions().into_iter().partition(|interruption| interruption.everything);
+        let counts = [("everything", everything.len()), ("some", some.len())];
+        text.by_label("strongroom_interruptions", "covers", counts);
+        let (overdue, missing) = self.backup_counts();
+        text.single("strongroom_recovery_drills_overdue", overdue);
+        text.single("strongroom_shares_without_backup", missing);
+        let backed_up_at = fs::metadata(&self.0.parts.last_backup).and_then(|file| file.modified());
+        let age = backed_up_at.map(|at| at.elapsed().unwrap_or_default().as_secs().to_string());
+        text.single("strongroom_backup_age_seconds", age.as_deref().unwrap_or("+Inf"));
     }
 
     /// Steps, waiting items and open alarms, by job. The label is `task`, because Prometheus sets `job` itself.
-    fn job_metrics(&self) -> String {
-        let mut text = "# TYPE strongroom_job_steps_total counter\n".to_owned();
+    fn job_metrics(&self, text: &mut MetricsText) {
         let steps = self.worker().steps();
-        for ((job, result), count) in &steps {
-            let _ = writeln!(
-                text,
-                "strongroom_job_steps_total{{task=\"{job}\",result=\"{result}\"}} {count}"
-            );
-        }
-        let waiting = self.worker().all_waiting().into_keys();
-        let alarms = self.0.parts.alarms.list();
-        for (name, jobs) in [
-            ("strongroom_job_items_waiting", waiting.map(|(job, _)| job).collect::<Vec<&str>>()),
-            ("strongroom_alarms_open", alarms.iter().map(|alarm| alarm.job.as_str()).collect()),
-        ] {
+        let counts = steps.iter().map(|((job, result), count)| {
+            (format!("{{{},{}}}", label("task", job), label("result", result)), count)
+        });
+        text.family("strongroom_job_steps_total", counts);
+        let mut by_job = |name, jobs: Vec<&str>| {
             // Zeros are written too, so that a missing line always means that the server doesn't answer.
-            let mut by_job: BTreeMap<&str, usize> =
-                steps.keys().map(|(job, _)| (*job, 0)).collect();
+            let mut counts: BTreeMap<_, usize> = steps.keys().map(|(job, _)| (*job, 0)).collect();
             for job in jobs {
-                let count = by_job.entry(job).or_default();
-                *count = count.saturating_add(1);
+                *counts.entry(job).or_default() += 1;
             }
-            let _ = writeln!(text, "# TYPE {name} gauge");
-            for (job, count) in by_job {
-                let _ = writeln!(text, "{name}{{task=\"{job}\"}} {count}");
-            }
-        }
-        text
+            text.by_label(name, "task", counts);
+        };
+        let waiting = self.worker().all_waiting().into_keys();
+        by_job("strongroom_job_items_waiting", waiting.map(|(job, _)| job).collect());
+        let alarms = self.0.parts.alarms.list();
+        by_job("strongroom_alarms_open", alarms.iter().map(|alarm| alarm.job.as_str()).collect());
     }
+}
+
+/// Metrics in Prometheus's text format. Those whose names end in `_total` are counters, and all others gauges.
+#[derive(Default)]
+struct MetricsText(String);
+
+impl MetricsText {
+    fn single(&mut self, name: &str, value: impl Display) {
+        self.family(name, [(String::new(), value)]);
+    }
+
+    /// Writes a line for each value of one label.
+    fn by_label<K: Display, V: Display>(
+        &mut self,
+        name: &str,
+        key: &str,
+        values: impl IntoIterator<Item = (K, V)>,
+    ) {
+        let line = |(text, value)| (format!("{{{}}}", label(key, text)), value);
+        self.family(name, values.into_iter().map(line));
+    }
+
+    /// Each line has its labels in braces, and its value.
+    fn family<V: Display>(&mut self, name: &str, lines: impl IntoIterator<Item = (String, V)>) {
+        let kind = if name.ends_with("_total") { "counter" } else { "gauge" };
+        // Writing to a String doesn't fail, so the results are ignored.
+        let _ = writeln!(self.0, "# TYPE {name} {kind}");
+        for (labels, value) in lines {
+            let _ = writeln!(self.0, "{name}{labels} {value}");
+        }
+    }
+}
+
+fn label(key: &str, text: impl Display) -> String {
+    format!("{key}=\"{}\"", text.to_string().replace('\\', "\\\\").replace('"', "\\\""))
 }

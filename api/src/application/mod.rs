@@ -3,7 +3,6 @@
 
 mod approvals;
 mod budget;
-mod clients;
 mod compliance;
 mod contacts;
 mod cosigners;
@@ -11,17 +10,14 @@ mod details;
 mod freezes;
 mod interruptions;
 mod keys;
-mod labels;
 mod log;
 mod metrics;
-mod observers;
 mod once;
 mod operation;
 mod proposals;
 mod reads;
 mod reserves;
 mod search;
-mod signers;
 mod statements;
 mod transfers;
 mod usage;
@@ -32,15 +28,13 @@ mod webhooks;
 
 pub use approvals::PasskeyToUse;
 pub use contacts::ContactView;
-pub use cosigners::MAX_PSBT_BYTES;
-pub use details::{
-    Added, COSIGNERS, Detail, TRANSFER_WAITING, columns, key_column, transfer_streams,
-};
+pub(crate) use cosigners::MAX_PSBT_BYTES;
+pub use details::{Added, COSIGNERS, Detail, columns, key_column, transfer_streams};
 pub use freezes::{Queue, Waiting};
 pub use metrics::Metrics;
 pub use once::IdempotentRequest;
 pub(crate) use operation::read_json;
-pub use operation::{Call, Operation, RequestBytes};
+pub use operation::{Call, Operation};
 pub use proposals::{OpenProposal, canonicalise, proposal_kinds};
 pub use reads::Paging;
 pub use search::LookFor;
@@ -80,14 +74,11 @@ pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
         freezes::operations(),
         interruptions::operations(),
         keys::operations(),
-        labels::operations(),
         log::operations(),
         metrics::operations(),
-        observers::operations(),
         reads::operations(),
         reserves::operations(),
         search::operations(),
-        signers::operations(),
         transfers::operations(),
         usage::operations(),
         visits::operations(),
@@ -133,8 +124,6 @@ pub struct ApplicationParts {
     pub controls: Option<Controls>,
     /// Has the names of people.
     pub state: ServerState,
-    /// How long after a backup or its last test officers should test it again.
-    pub drill_every_s: u64,
     /// The file that `strongroom backup` writes when it has finished.
     pub last_backup: PathBuf,
     /// The origin of the pages on which people approve.
@@ -170,11 +159,10 @@ impl Application {
 
     /// Default: the longest time that the policy allows.
     fn expiry(&self, expires_in_s: Option<u64>) -> Timestamp {
-        let bus = self.bus();
-        let longest = bus.read(|state| {
+        let longest = self.bus().read(|state| {
             state.charter.in_force().map_or(0, |charter| charter.policy.proposal_lifetime_s)
         });
-        bus.now().plus_seconds(expires_in_s.unwrap_or(longest))
+        self.bus().now().plus_seconds(expires_in_s.unwrap_or(longest))
     }
 
     /// As [`Self::expiry`], for a transfer. Nobody can pay an invoice after it has expired.
@@ -204,23 +192,14 @@ impl Application {
         request.idempotency = Some(key);
         request.subject = response;
         let outcome = self.bus().execute(request).await;
-        match &outcome {
-            Ok(_) => self.metrics().command(None),
-            Err(error) => {
-                let refused = match error {
-                    CommandError::Refused(refusal) => refusal.rule.id(),
-                    CommandError::KeyReused { .. } => "idempotency-key-reused",
-                    CommandError::Conflict { .. } => "conflict",
-                    CommandError::Unavailable { .. } => "unavailable",
-                    CommandError::Corrupt { reason } => {
-                        self.worker().fail(reason.clone());
-                        "corrupt"
-                    }
-                };
-                self.metrics().command(Some(refused));
-            }
-        }
-        Ok(outcome?)
+        self.metrics().command(outcome.as_ref().err().map(|error| match error {
+            CommandError::Refused(refusal) => refusal.rule.id(),
+            CommandError::KeyReused { .. } => "idempotency-key-reused",
+            CommandError::Conflict { .. } => "conflict",
+            CommandError::Unavailable { .. } => "unavailable",
+            CommandError::Corrupt { .. } => "corrupt",
+        }));
+        self.stop_if_corrupt(outcome)
     }
 
     /// Like [`Self::execute`], but returns the answer.

@@ -32,18 +32,10 @@ impl<T> Call<T> {
     pub fn id<I: FromStr<Err: Display>>(&self) -> Result<I, Failure> {
         self.in_path.parse().map_err(|error: I::Err| Failure::Malformed(error.to_string()))
     }
-
-    fn with<R>(self, request: R) -> Call<R> {
-        let Self { caller, once, in_path, .. } = self;
-        Call { caller, request, once, in_path }
-    }
 }
 
-/// The query or the body of a request, as it was sent.
-pub type RequestBytes = Vec<u8>;
-
-type Run = Arc<
-    dyn Fn(Application, Call<RequestBytes>) -> BoxFuture<'static, Result<Vec<u8>, Failure>>
+pub(crate) type Run = Arc<
+    dyn Fn(Application, Call<Vec<u8>>) -> BoxFuture<'static, Result<Vec<u8>, Failure>>
         + Send
         + Sync,
 >;
@@ -55,16 +47,21 @@ pub(super) type PermissionInBody = fn(&[u8]) -> Result<String, Failure>;
 #[derive(Clone)]
 pub struct DocumentedType {
     pub schema: Value,
+    /// The type's comment.
+    pub description: Value,
     /// The schemas that it refers to, by their names.
     pub definitions: Vec<(String, RefOr<Schema>)>,
 }
 
 impl DocumentedType {
     fn new<T: ToSchema>() -> Self {
-        let name = T::name();
-        let mut definitions = vec![(name.clone().into_owned(), T::schema())];
+        let name = T::name().into_owned();
+        let schema = json!({ "$ref": format!("#/components/schemas/{name}") });
+        let description =
+            json!(T::schema()).get("description").cloned().unwrap_or("The answer.".into());
+        let mut definitions = vec![(name, T::schema())];
         T::schemas(&mut definitions);
-        Self { schema: json!({ "$ref": format!("#/components/schemas/{name}") }), definitions }
+        Self { schema, description, definitions }
     }
 }
 
@@ -81,8 +78,6 @@ pub struct Operation {
     pub description: &'static str,
     /// The HTTP status of a success.
     pub status: u16,
-    /// What a success means.
-    pub outcome: &'static str,
     /// Whether the request needs an `Idempotency-Key`.
     pub needs_key: bool,
     /// The longest body. `None`: as configured.
@@ -95,7 +90,8 @@ pub struct Operation {
     pub answer: DocumentedType,
     /// `None` if all requests need the same permission.
     pub permission_in_body: Option<PermissionInBody>,
-    run: Run,
+    /// Does it, and returns the answer in JSON. The caller must have been checked before.
+    pub(crate) run: Run,
 }
 
 /// An operation that reads.
@@ -108,8 +104,7 @@ where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, Failure>> + Send + 'static,
 {
-    let run = move |application, call: Call<RequestBytes>| Ok(run(application, call.with(())));
-    Operation::new::<R, F>(name, path, run)
+    Operation::new(name, path, |_| Ok(()), run)
 }
 
 /// An operation that reads, with parameters in its query.
@@ -119,18 +114,16 @@ pub(super) fn get_with_query<Q, R, F>(
     run: impl Fn(Application, Call<Q>) -> F + Send + Sync + 'static,
 ) -> Operation
 where
-    Q: DeserializeOwned + IntoParams,
+    Q: DeserializeOwned + IntoParams + 'static,
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, Failure>> + Send + 'static,
 {
-    let run = move |application, call: Call<RequestBytes>| {
-        let query = serde_urlencoded::from_bytes(&call.request);
-        let query = query.map_err(|error| Failure::Malformed(format!("the query: {error}")))?;
-        Ok(run(application, call.with(query)))
+    let read = |query: &[u8]| {
+        serde_urlencoded::from_bytes(query)
+            .map_err(|error| Failure::Malformed(format!("the query: {error}")))
     };
-    let parameters = Q::into_params(|| None).into_iter();
-    let query = parameters.filter_map(|parameter| serde_json::to_value(parameter).ok()).collect();
-    Operation { query, ..Operation::new::<R, F>(name, path, run) }
+    let query = Q::into_params(|| None).iter().map(|parameter| json!(parameter)).collect();
+    Operation { query, ..Operation::new(name, path, read, run) }
 }
 
 /// An operation that changes something. Nobody may use it until [`Operation::roles`] says who.
@@ -140,15 +133,11 @@ pub(super) fn post<B, R, F>(
     run: impl Fn(Application, Call<B>) -> F + Send + Sync + 'static,
 ) -> Operation
 where
-    B: DeserializeOwned + ToSchema,
+    B: DeserializeOwned + ToSchema + 'static,
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, Failure>> + Send + 'static,
 {
-    let run = move |application, call: Call<RequestBytes>| {
-        let body = read_json(&call.request)?;
-        Ok(run(application, call.with(body)))
-    };
-    let operation = Operation::new::<R, F>(name, path, run).changing();
+    let operation = Operation::new(name, path, read_json, run).changing();
     Operation { body: Some(DocumentedType::new::<B>()), ..operation }
 }
 
@@ -162,14 +151,14 @@ where
     R: Serialize + ToSchema,
     F: Future<Output = Result<R, Failure>> + Send + 'static,
 {
-    let run = move |application, call: Call<RequestBytes>| {
-        // Some clients always send a body.
-        if !call.request.is_empty() && !read_json::<Map<String, Value>>(&call.request)?.is_empty() {
-            return Err(Failure::Malformed("this route takes no body, or `{}`".to_owned()));
+    // Some clients always send a body.
+    let read = |body: &[u8]| {
+        if body.is_empty() || read_json::<Map<String, Value>>(body)?.is_empty() {
+            return Ok(());
         }
-        Ok(run(application, call.with(())))
+        Err(Failure::Malformed("this route takes no body, or `{}`".to_owned()))
     };
-    Operation::new::<R, F>(name, path, run).changing()
+    Operation::new(name, path, read, run).changing()
 }
 
 pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure> {
@@ -179,17 +168,21 @@ pub(crate) fn read_json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Failure>
 }
 
 impl Operation {
-    fn new<R, F>(
+    /// `read` parses the query or the body.
+    fn new<T: 'static, R, F>(
         name: &'static str,
         path: &'static str,
-        begin: impl Fn(Application, Call<RequestBytes>) -> Result<F, Failure> + Send + Sync + 'static,
+        read: fn(&[u8]) -> Result<T, Failure>,
+        run: impl Fn(Application, Call<T>) -> F + Send + Sync + 'static,
     ) -> Self
     where
         R: Serialize + ToSchema,
         F: Future<Output = Result<R, Failure>> + Send + 'static,
     {
         let run: Run = Arc::new(move |application, call| {
-            let running = begin(application, call);
+            let Call { caller, request, once, in_path } = call;
+            let running = read(&request)
+                .map(|request| run(application, Call { caller, request, once, in_path }));
             Box::pin(async move {
                 serde_json::to_vec(&running?.await?)
                     .map_err(|error| Failure::Corrupt(format!("an answer isn't JSON: {error}")))
@@ -203,7 +196,6 @@ impl Operation {
             summary: "",
             description: "",
             status: 200,
-            outcome: "The answer.",
             needs_key: false,
             max_body_bytes: None,
             pages: &[],
@@ -224,16 +216,16 @@ impl Operation {
         Self { summary, description, ..self }
     }
 
-    /// Sets the HTTP status of a success, and says what it means.
-    pub(super) fn answers(self, status: u16, outcome: &'static str) -> Self {
-        Self { status, outcome, ..self }
+    /// Sets the HTTP status of a success. Default: 200.
+    pub(super) fn status(self, status: u16) -> Self {
+        Self { status, ..self }
     }
 
     /// The answer is a list of these.
     pub(super) fn list_of<T: ToSchema>(self) -> Self {
-        let DocumentedType { schema, definitions } = DocumentedType::new::<T>();
-        let schema = json!({ "type": "array", "items": schema });
-        Self { answer: DocumentedType { schema, definitions }, ..self }
+        let item = DocumentedType::new::<T>();
+        let schema = json!({ "type": "array", "items": item.schema });
+        Self { answer: DocumentedType { schema, ..item }, ..self }
     }
 
     /// These roles may use it. Default for operations that read: [`READERS`].
@@ -279,14 +271,5 @@ impl Operation {
 
     pub(super) fn pages(self, pages: &'static [&'static str]) -> Self {
         Self { pages, ..self }
-    }
-
-    /// Does it, and returns the answer in JSON. The caller was checked before.
-    pub async fn run(
-        &self,
-        application: Application,
-        call: Call<RequestBytes>,
-    ) -> Result<Vec<u8>, Failure> {
-        (self.run)(application, call).await
     }
 }

@@ -6,6 +6,7 @@ use strongroom_chains::parse_address;
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, Rule, State,
+    charter::PeopleChange,
     deposit::Deposit,
     fact_content,
     policy::Policy,
@@ -39,7 +40,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .permission_by_kind(permission_name)
             .body_up_to(MAX_POLICY_BYTES)
-            .answers(202, "People can approve it now."),
+            .status(202),
     ]
 }
 
@@ -117,6 +118,9 @@ impl Application {
         if let Subject::PolicyChange(policy) = &mut subject {
             canonicalise(policy)?;
             self.check_new_tokens(policy).await?;
+        }
+        if let Subject::People(PeopleChange::ChangeEdition { edition }) = subject {
+            self.0.parts.signers.check_edition(edition)?;
         }
         if let Subject::Withhold(withhold) = &mut subject {
             let address = parse_address(self.network_of(withhold.deposit)?, withhold.to.as_str());

@@ -1,10 +1,10 @@
-//! Reads reports. Callers see only rows of their clients. Reports contain every entry that the log had when the
-//! request arrived.
+//! Reads reports. They contain every entry that the log had when the request arrived. Tokens can be limited to some
+//! clients, and for them other clients' data doesn't exist.
 
-use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 
 use serde_json::{Map, Value};
-use strongroom_domain::{KeyId, SignerId, TransferId};
+use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
     ENTRIES, Filter, Kind, PAGE_LIMIT, Page, QueryError, Report, Row, TRANSFERS, View,
 };
@@ -27,8 +27,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "In double-entry bookkeeping both are equal. If they aren't, the books are wrong.",
         )
         .pages(&["/"])
-        .list_of::<views::TrialBalance>()
-        .answers(200, "The sums of each asset."),
+        .list_of::<views::TrialBalance>(),
     ]
 }
 
@@ -185,13 +184,9 @@ impl Application {
     pub(super) async fn transfer(&self, caller: &Caller, id: TransferId) -> Result<Row, Failure> {
         let row = self.row(caller, &TRANSFERS, id).await?;
         let account = self.stop_if_corrupt(row.read("account"))?;
-        self.require_transfer(caller, id, account)?;
+        let missing = || Failure::NotFound { what: "transaction", id: id.to_string() };
+        Self::require_client(caller, self.client_of(account), missing)?;
         Ok(row)
-    }
-
-    /// The keys that signers can't use at the moment, with the reasons.
-    pub fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), String> {
-        self.0.parts.signers.unusable_keys()
     }
 
     /// Returns the sums of all debits and credits of every asset.
@@ -202,5 +197,33 @@ impl Application {
     pub async fn balances(&self) -> Result<Vec<views::TrialBalance>, Failure> {
         let balances = self.read(|view| view.balances()).await?;
         Ok(balances.into_iter().map(views::TrialBalance::from).collect())
+    }
+}
+
+impl Application {
+    /// Limited callers get the error `missing` instead of a refusal, so that they don't learn whether the
+    /// data exists.
+    pub(super) fn require_client(
+        caller: &Caller,
+        client: Option<ClientId>,
+        missing: impl FnOnce() -> Failure,
+    ) -> Result<(), Failure> {
+        let is_visible =
+            |clients: &BTreeSet<ClientId>| client.is_some_and(|id| clients.contains(&id));
+        // Callers without limits learn from the operation itself that there is nothing.
+        if caller.clients.as_ref().is_none_or(is_visible) { Ok(()) } else { Err(missing()) }
+    }
+
+    pub(super) fn require_account(
+        &self,
+        caller: &Caller,
+        account: AccountId,
+    ) -> Result<(), Failure> {
+        let missing = || Failure::NotFound { what: "account", id: account.to_string() };
+        Self::require_client(caller, self.client_of(account), missing)
+    }
+
+    pub(super) fn client_of(&self, account: AccountId) -> Option<ClientId> {
+        self.bus().read(|state| Some(state.accounts.get(&account)?.claim().ok()?.client))
     }
 }

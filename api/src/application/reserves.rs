@@ -22,13 +22,11 @@ pub(super) fn operations() -> Vec<Operation> {
                  clients.",
             )
             .roles(&[Role::Initiator, Role::Officer])
-            .step_up()
-            .answers(200, "The proof is sealed."),
+            .step_up(),
         post("abort-reserves", "/api/v1/reserves/abort", Application::abort_reserves)
             .says("Gives up a proof of reserves.", "")
             .roles(&[Role::Initiator, Role::Officer])
-            .step_up()
-            .answers(200, "The proof is given up. A new one can be proposed."),
+            .step_up(),
         post("remark-reserves", "/api/v1/reserves/remarks", Application::remark_reserves)
             .says(
                 "Records what came of a sealed proof of reserves.",
@@ -36,7 +34,7 @@ pub(super) fn operations() -> Vec<Operation> {
                  regulator confirms or disputes the proof.",
             )
             .roles(&[Role::Initiator, Role::Officer, Role::Auditor, Role::Regulator])
-            .answers(201, "It is recorded."),
+            .status(201),
     ]
 }
 

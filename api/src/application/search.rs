@@ -26,8 +26,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .of_one_client()
         .pages(&["/search"])
-        .list_of::<views::SearchResult>()
-        .answers(200, "What was found."),
+        .list_of::<views::SearchResult>(),
     ]
 }
 

@@ -41,7 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator])
             .step_up()
             .of_one_client()
-            .answers(202, "People can approve it now."),
+            .status(202),
         post(
             "preview-transfer",
             "/api/v1/transactions/preview",
@@ -56,8 +56,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .permission(Permission::reading(&[Role::Initiator]).of_one_client())
         .without_key()
-        .pages(&["/withdrawals/new"])
-        .answers(200, "What the policy would answer."),
+        .pages(&["/withdrawals/new"]),
         post_without_body(
             "report-signing",
             "/api/v1/transactions/{id}/sign",
@@ -69,8 +68,7 @@ pub(super) fn operations() -> Vec<Operation> {
              after the approval.",
         )
         .permission(Permission::reading(READERS).of_one_client())
-        .without_key()
-        .answers(200, "How far it is."),
+        .without_key(),
         post(
             "propose-remedy",
             "/api/v1/transactions/{id}/remedies",
@@ -82,7 +80,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Initiator, Role::Officer])
         .step_up()
-        .answers(202, "People can approve it now."),
+        .status(202),
         post_without_body(
             "cancel-transfer",
             "/api/v1/transactions/{id}/cancel",
@@ -95,8 +93,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .roles(&[Role::Initiator])
         .of_one_client()
-        .under_load(Load::NeverRefused)
-        .answers(200, "The transfer is withdrawn."),
+        .under_load(Load::NeverRefused),
     ]
 }
 
@@ -225,18 +222,18 @@ impl Application {
         let now = self.bus().now();
         let events = self.bus().read(|state| decide(state, command, now));
         let events = events.map_err(|refusal| naming_transfer(refusal.into(), transfer))?;
+        let (fee, fee_unknown_reason) = match estimate {
+            FeeEstimate::Planned(fee) => (Some(fee), None),
+            FeeEstimate::Unknown(reason) => (None, Some(reason)),
+        };
         let mut preview = views::TransferPreview {
             rule: None,
             reason: None,
             decision: None,
-            fee: None,
-            fee_unknown_reason: None,
+            fee,
+            fee_unknown_reason,
             fee_cap,
         };
-        match estimate {
-            FeeEstimate::Planned(fee) => preview.fee = Some(fee),
-            FeeEstimate::Unknown(reason) => preview.fee_unknown_reason = Some(reason),
-        }
         for (_, event) in events {
             if let Event::Transfer(TransferEvent::Requested(requested)) = event {
                 preview.decision = Some(views::json(&requested.decision));
@@ -424,20 +421,16 @@ struct ExcludedBy {
     /// accounts.
     #[serde(default)]
     #[schema(value_type = Vec<String>)]
-    coins: Vec<OutPoint>,
+    utxos: Vec<OutPoint>,
     /// If others have used further nonces of the account: the lowest that is left (`eth_getTransactionCount`).
     /// Later transfers begin there.
     next_nonce: Option<u64>,
 }
 
 impl From<ExcludedBy> for ForeignTransaction {
-    fn from(excluded_by: ExcludedBy) -> Self {
-        let digits = excluded_by.transaction.strip_prefix("0x").unwrap_or(&excluded_by.transaction);
-        Self {
-            transaction: digits.to_lowercase(),
-            coins: excluded_by.coins,
-            next_nonce: excluded_by.next_nonce,
-        }
+    fn from(ExcludedBy { transaction, utxos, next_nonce }: ExcludedBy) -> Self {
+        let digits = transaction.strip_prefix("0x").unwrap_or(&transaction);
+        Self { transaction: digits.to_lowercase(), utxos, next_nonce }
     }
 }
 

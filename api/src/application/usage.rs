@@ -5,7 +5,7 @@ use strongroom_domain::{
     ClientId, State,
     charter::CharterInForce,
     labels::Labelled,
-    policy::{LimitPer, LimitUsed, VelocityLimit},
+    policy::{LimitUsed, VelocityLimit},
     usage::CountedFor,
 };
 
@@ -27,8 +27,7 @@ pub(super) fn operations() -> Vec<Operation> {
              for each client. If more than 2,000 clients and destinations have recent transfers, \
              some without an open transfer are left out.",
         )
-        .list_of::<views::LimitUsed>()
-        .answers(200, "All limits."),
+        .list_of::<views::LimitUsed>(),
     ]
 }
 
@@ -64,29 +63,23 @@ impl Application {
 
 fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> views::LimitUsed {
     let label_of = |labelled: Labelled| state.labels.of(labelled).map(ToString::to_string);
-    let (group_id, label) = match &used.counted_for {
-        CountedFor::Wallet(id) => (Some(id.to_string()), label_of(Labelled::Wallet(*id))),
-        CountedFor::Client(id) => (Some(id.to_string()), label_of(Labelled::Client(*id))),
+    let (per, group_id, label) = match &used.counted_for {
+        CountedFor::Wallet(id) => ("wallet", Some(id.to_string()), label_of(Labelled::Wallet(*id))),
+        CountedFor::Client(id) => ("client", Some(id.to_string()), label_of(Labelled::Client(*id))),
         CountedFor::Destination(network, address) => {
             let label = charter.policy.label(*network, address);
-            (Some(address.to_string()), label.map(ToString::to_string))
+            ("destination", Some(address.to_string()), label.map(ToString::to_string))
         }
-        CountedFor::Initiator(id) => (Some(id.to_string()), None),
-        CountedFor::All => (None, None),
+        CountedFor::Initiator(id) => ("initiator", Some(id.to_string()), None),
+        CountedFor::All => ("all", None, None),
     };
-    let per = match used.counted_for.per() {
-        LimitPer::Wallet => "wallet",
-        LimitPer::Client => "client",
-        LimitPer::Destination => "destination",
-        LimitPer::Initiator => "initiator",
-        LimitPer::All => "all",
-    };
-    let (most, unit) = match used.most {
+
+    let (max, unit) = match used.max {
         VelocityLimit::Amount { asset, units } => (units.to_string(), asset.to_string()),
         VelocityLimit::Count { transfers } => (transfers.to_string(), "transfers".to_owned()),
         VelocityLimit::Value { minor_units } => {
             let source = charter.policy.prices.as_ref();
-            let currency = source.map(|source| source.reference.to_string());
+            let currency = source.map(|source| source.currency.to_string());
             (minor_units.to_string(), currency.unwrap_or_default())
         }
     };
@@ -97,7 +90,7 @@ fn limit_view(state: &State, charter: &CharterInForce, used: &LimitUsed) -> view
         subject: group_id,
         label,
         used: used.used.to_string(),
-        most,
+        max,
         unit,
         is_incomplete: used.is_incomplete,
     }

@@ -51,10 +51,6 @@ pub(super) fn json(value: &impl Serialize) -> Json {
     serde_json::to_value(value).unwrap_or_default()
 }
 
-fn texts<T: ToString>(values: impl IntoIterator<Item = T>) -> Vec<String> {
-    values.into_iter().map(|value| value.to_string()).collect()
-}
-
 /// Declares answers to commands. Each also has the position of the log entry.
 macro_rules! answers {
     ($($(#[$doc:meta])* $name:ident { $($(#[$field_doc:meta])* $field:ident: $kind:ty,)* })*) => {$(
@@ -177,11 +173,6 @@ answers! {
         /// The policy's number.
         version: u32,
     }
-    /// The price that was recorded.
-    PriceQuoted {
-        /// What has this price.
-        asset: String,
-    }
     /// The freeze that is in force now.
     FreezeSet {
         /// The freeze's id.
@@ -224,7 +215,7 @@ answers! {
         key: String,
     }
     /// The backup or test of a backup that was recorded.
-    WordRecorded {
+    BackupRecorded {
         /// The key's id.
         key: String,
         /// The signer whose share was backed up.
@@ -242,7 +233,7 @@ answers! {
         /// The key's id.
         key: String,
         /// The cosigner's place in the key's descriptor, starting at 1.
-        place: String,
+        place: u16,
     }
     /// The answer that was recorded.
     CheckAnswered {
@@ -258,14 +249,14 @@ answers! {
         /// The list's name.
         list: String,
         /// How many changes of the same file must follow.
-        following: u64,
+        remaining_changes: u64,
     }
-    /// The standing that was recorded.
+    /// The status that was recorded.
     ClientStatusSet {
         /// The client's id.
         client: String,
         /// `active` or `closed`.
-        standing: String,
+        status: String,
     }
     /// What was recorded about personal data.
     ErasureRecorded {
@@ -294,61 +285,55 @@ answers! {
     }
 }
 
-/// What the cosigners of a multisig key sign to show that they can.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct CosignerStatement {
-    /// The key's id.
-    pub key: String,
-    /// Counts how often the key got new shares. It starts at 1.
-    pub epoch: u32,
-    /// Whether all cosigners have shown that they can sign.
-    pub proven: bool,
-    /// All public keys and how many must sign, as a text that other wallet software understands
-    /// (BIP 380).
-    pub descriptor: String,
-    /// Everybody who can sign.
-    pub cosigners: Vec<KeyCosigner>,
-    /// The text that each cosigner signs. `strongroom-signer offline prove` shows it again.
-    pub statement: String,
-}
-
-/// Somebody who can sign with a multisig key.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct KeyCosigner {
-    /// The cosigner's place in the key's descriptor, starting at 1.
-    pub place: u16,
-    /// The cosigner's name, if it isn't a signer.
-    pub name: Option<String>,
-    /// The signer that holds the cosigner's key, if one does.
-    pub signer: Option<String>,
-    /// The cosigner's public key, with where it comes from (BIP 380).
-    pub key: String,
-    /// Whether the cosigner has shown that it can sign.
-    pub shown: bool,
-}
-
-/// All that other software needs to watch a multisig wallet, or to recover it without Strongroom.
-#[derive(Clone, Debug, Serialize, ToSchema)]
-pub struct WalletDescriptor {
-    /// The wallet's id.
-    pub wallet: String,
-    /// The blockchain on which the wallet is.
-    pub network: String,
-    /// All addresses of the wallet, as one text that other wallet software understands (BIP 389).
-    pub descriptor: String,
-    /// Only the addresses to which clients pay, for software that doesn't know BIP 389.
-    pub deposit: String,
-    /// Only the addresses that receive what is left of the wallet's own coins.
-    pub change: String,
-}
-
 views! {
+    /// What the cosigners of a multisig key sign to show that they can.
+    CosignerStatement {
+        /// The key's id.
+        key: String,
+        /// Counts how often the key got new shares. It starts at 1.
+        epoch: u32,
+        /// Whether all cosigners have shown that they can sign.
+        proven: bool,
+        /// All public keys and how many must sign, as a text that other wallet software understands
+        /// (BIP 380).
+        descriptor: String,
+        /// Everybody who can sign.
+        cosigners: Vec<KeyCosigner>,
+        /// The text that each cosigner signs. `strongroom-signer offline prove` shows it again.
+        statement: String,
+    }
+    /// Somebody who can sign with a multisig key.
+    KeyCosigner {
+        /// The cosigner's place in the key's descriptor, starting at 1.
+        place: u16,
+        /// The cosigner's name, if it isn't a signer.
+        name: Option<String>,
+        /// The signer that holds the cosigner's key, if one does.
+        signer: Option<String>,
+        /// The cosigner's public key, with where it comes from (BIP 380).
+        key: String,
+        /// Whether the cosigner has shown that it can sign.
+        proven: bool,
+    }
+    /// All that other software needs to watch a multisig wallet, or to recover it without Strongroom.
+    WalletDescriptor {
+        /// The wallet's id.
+        wallet: String,
+        /// The blockchain on which the wallet is.
+        network: String,
+        /// All addresses of the wallet, as one text that other wallet software understands (BIP 389).
+        descriptor: String,
+        /// Only the addresses to which clients pay, for software that doesn't know BIP 389.
+        deposit: String,
+        /// Only the addresses that receive what is left of the wallet's own coins.
+        change: String,
+    }
     /// What the wallet's own Lightning node has, in satoshis.
     NodeLiquidity from Liquidity as liquidity {
         /// The node's public key.
         node: String = liquidity.node.to_string(),
         /// The Bitcoin address by which the node gets more funds.
-        fills: String = liquidity.fills.to_string(),
+        funding: String = liquidity.funding.to_string(),
         /// Everything that the node has.
         total: String = liquidity.total.to_string(),
         /// Its part in channels.
@@ -376,7 +361,7 @@ views! {
         /// How much is used.
         used: String,
         /// The limit.
-        most: String,
+        max: String,
         /// The unit of both: the smallest units of an asset or a currency, or `transfers`.
         unit: String,
         /// Whether more is used, because some transfers have no price.
@@ -539,9 +524,6 @@ views! {
             Credential::Guest | Credential::Token(_) | Credential::Machine { .. } => None,
         },
     }
-}
-
-views! {
     /// The two sides of accounts in double-entry bookkeeping.
     Sides from strongroom_projections::Sides as sides {
         /// The sum of everything that was booked on the debit side.
@@ -596,8 +578,6 @@ pub struct PolicyDecision;
 #[derive(ToSchema)]
 pub struct PolicyDocument;
 #[derive(ToSchema)]
-pub struct SignedPrice;
-#[derive(ToSchema)]
 pub struct Witnessing;
 
 views! {
@@ -649,7 +629,7 @@ views! {
     /// Somebody who can sign for a multisig wallet.
     Cosigning {
         /// The cosigner's place in the wallet's descriptor, starting at 1.
-        place: u32,
+        place: usize,
         /// The cosigner's name, if it isn't a signer.
         name: Option<String>,
         /// The signer that holds the cosigner's key, if one does.
@@ -664,7 +644,7 @@ views! {
         /// The number of the attempt.
         attempt: u32,
         /// How many cosigners must sign.
-        threshold: u32,
+        threshold: usize,
         /// The transaction with all signatures so far, as a PSBT in base64 (BIP 174).
         psbt: String,
         /// Who can sign, and who has.
@@ -678,13 +658,11 @@ views! {
         /// The person who would sign the text.
         approver: String,
         /// The answer that the text gives: `approve` or `decline`.
-        answer: String,
+        #[schema(value_type = String)]
+        answer: strongroom_domain::statement::Answer,
         /// The text to sign, byte by byte. Empty if nobody can answer any more.
         statement: Option<String>,
     }
-}
-
-views! {
     /// Everybody who may do something here.
     People {
         /// All people.
@@ -715,7 +693,7 @@ views! {
         /// What the person may do.
         roles: Vec<String> = row.roles.iter().map(|role| role.name().to_owned()).collect(),
         /// The groups of approvers to which the person belongs.
-        groups: Vec<String> = texts(&row.groups),
+        groups: Vec<String> = row.groups.iter().map(ToString::to_string).collect(),
         /// The public keys with which the person signs approvals.
         #[schema(value_type = Vec<ApprovalKey>)]
         approval_keys: Json = json(&row.approval_keys),
@@ -733,15 +711,12 @@ views! {
         /// What the machine may do.
         roles: Vec<String> = row.roles.iter().map(|role| role.name().to_owned()).collect(),
         /// The only operations that the machine may use. Empty: all that its roles allow.
-        scopes: Vec<String> = texts(&row.scopes),
+        scopes: Vec<String> = row.scopes.iter().map(ToString::to_string).collect(),
         /// The networks from which the machine may send requests.
         networks: Vec<String> = row.networks.clone(),
         /// Until when the machine may send requests.
         expires_at: String = row.expires_at.to_string(),
     }
-}
-
-views! {
     /// Something that only a person can resolve.
     Alarm from alarms::Alarm as alarm {
         /// The background job that can't continue.
@@ -823,7 +798,7 @@ views! {
         /// How often the server tried to send the message.
         attempts: u32 = row.attempts,
         /// The result of the last attempt: an HTTP status, or what went wrong.
-        last: Option<String> = row.last,
+        last_result: Option<String> = row.last,
         /// The message as it is sent.
         body: String = row.body,
     }

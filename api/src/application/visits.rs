@@ -36,8 +36,7 @@ pub(super) fn operations() -> Vec<Operation> {
                 "Returns the checkpoints that custodians carry to an offline signer.",
                 "They need the entries of the log up to the last checkpoint, too, which \
                  `/api/v1/events` returns. `strongroom visit export` writes both to a medium.",
-            )
-            .answers(200, "The checkpoints."),
+            ),
         post("import-visit", "/api/v1/visits", Application::record_visit)
             .says(
                 "Records what an offline signer answered at a visit.",
@@ -47,7 +46,7 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::KeyCustodian])
             .body_up_to(MAX_VISIT)
-            .answers(201, "The visit is recorded."),
+            .status(201),
     ]
 }
 

@@ -1,8 +1,8 @@
-//! Accounts of clients, wallets, and the addresses at which clients deposit. A wallet on Lightning belongs to a node of
-//! the institution: here it also makes invoices, and opens and closes channels.
+//! Accounts of clients, wallets, their labels, and the addresses at which clients deposit. A wallet on Lightning belongs
+//! to a node of the institution: here it also makes invoices, and opens and closes channels.
 
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use strongroom_chains::{hd::describe_path, key_address};
 use strongroom_domain::{
     AccountId, Address, AddressError, AddressPath, Amount, Asset, Branch, ClientId, Command,
@@ -39,7 +39,7 @@ pub(super) fn operations() -> Vec<Operation> {
             .roles(&[Role::Initiator])
             .of_one_client()
             .pages(&["/clients/new"])
-            .answers(201, "The account is open."),
+            .status(201),
         post("request-name", "/api/v1/accounts/{id}/name-requests", Application::request_name)
             .says(
                 "Asks the institution who the client of an account is.",
@@ -47,7 +47,7 @@ pub(super) fn operations() -> Vec<Operation> {
                  has no names, so the institution answers outside of this API.",
             )
             .roles(&[Role::Auditor, Role::Regulator])
-            .answers(201, "The request is recorded."),
+            .status(201),
         post("create-wallet", "/api/v1/wallets", Application::create_wallet)
             .says(
                 "Creates a wallet.",
@@ -55,12 +55,12 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator])
             .step_up()
-            .answers(201, "The wallet exists."),
+            .status(201),
         post("derive-address", "/api/v1/wallets/{id}/addresses", Application::derive_address)
             .says("Creates an address at which a client can deposit.", "")
             .roles(&[Role::Initiator])
             .of_one_client()
-            .answers(201, "Clients can pay to it now."),
+            .status(201),
         post("move-channel", "/api/v1/wallets/{id}/channels", Application::move_channel)
             .says(
                 "Opens or closes a payment channel of the wallet's own node.",
@@ -69,12 +69,18 @@ pub(super) fn operations() -> Vec<Operation> {
             )
             .roles(&[Role::Initiator, Role::Officer, Role::KeyCustodian])
             .step_up()
-            .answers(202, "The node does it once the signers have signed."),
+            .status(202),
         get("read-node", "/api/v1/wallets/{id}/node", |application, call| async move {
             application.liquidity(call.id()?).await.map(views::NodeLiquidity::from)
         })
-        .says("Returns what the wallet's own node can pay and receive.", "")
-        .answers(200, "What the node has now."),
+        .says("Returns what the wallet's own node can pay and receive.", ""),
+        post("change-label", "/api/v1/labels", Application::change_label)
+            .says(
+                "Gives a wallet, a signer, a client or an account a label.",
+                "If a wallet or a signer has one already, a quorum must approve another: use \
+                 `POST /api/v1/proposals`. The policy contains the labels of destinations.",
+            )
+            .roles(&[Role::Initiator]),
     ]
 }
 
@@ -109,7 +115,7 @@ impl Application {
         if let Some(client) = request.client
             && !self.bus().read(|state| {
                 state.account_holders.contains_key(&client)
-                    || state.clients.standing(client).is_some()
+                    || state.clients.status(client).is_some()
             })
         {
             return Err(Failure::NotFound { what: "client", id: client.to_string() });
@@ -131,9 +137,7 @@ impl Application {
         self.label_new(&caller, once, "client", &opened.client, request.client_label).await?;
         Ok(opened)
     }
-}
 
-impl Application {
     /// The institution answers by the channel that it has agreed on with its supervisor.
     async fn request_name(self, call: Call<StatedReason>) -> Result<views::NameRequested, Failure> {
         let account: AccountId = call.id()?;
@@ -156,16 +160,11 @@ struct CreateWallet {
     key: KeyId,
     /// How the key is kept: `hot` (the default), `warm` or `cold`. Refused if the log shows that the key's participants
     /// are warmer.
-    #[serde(default = "hot")]
     #[schema(value_type = Option<String>)]
-    tier: Tier,
+    tier: Option<Tier>,
     /// What people call the wallet, in 1 to 200 characters. Later only a quorum can change it.
     #[schema(value_type = Option<String>)]
     label: Option<Label>,
-}
-
-const fn hot() -> Tier {
-    Tier::Hot
 }
 
 /// Who gets the address.
@@ -187,6 +186,7 @@ impl Application {
     ) -> Result<views::WalletCreated, Failure> {
         let Call { caller, request, once, .. } = call;
         let CreateWallet { network, key, tier, label } = request;
+        let tier = tier.unwrap_or(Tier::Hot);
         let wallet = WalletId(Uuid::now_v7());
         // Refuses a label that another wallet has, before the wallet is created. A repeated request isn't checked,
         // because the wallet that it created the first time has the label already.
@@ -265,15 +265,15 @@ impl Application {
             let reason = format!("the node may get {room} more at the moment, not {amount}");
             return Err(Refusal::new(Rule::OwnNode, reason).into());
         }
-        let unavailable = |reason: String| Failure::Unavailable(reason);
+
         let node = self.0.parts.nodes.node(network);
-        let node =
-            node.ok_or_else(|| unavailable(format!("no node of {network} is configured")))?;
+        let node = node
+            .ok_or_else(|| Failure::Unavailable(format!("no node of {network} is configured")))?;
         let to = self.stop_if_corrupt(given.address.parse().map_err(|error: AddressError| {
             Failure::Corrupt(format!("the log has no address there: {error}"))
         }))?;
         let invoice = node.request_payment(&to, amount).await;
-        let invoice = invoice.map_err(|error| unavailable(error.to_string()))?;
+        let invoice = invoice.map_err(|error| Failure::Unavailable(error.to_string()))?;
         let expires_at = invoice.as_ref().map(|invoice| invoice.expires_at.to_string());
         let invoice = invoice.map(|invoice| invoice.text);
         Ok(views::AddressGiven { invoice, invoice_expires_at: expires_at, ..given })
@@ -358,12 +358,11 @@ impl Application {
         let wallet: WalletId = call.id()?;
         let Call { caller, request: channel, once, .. } = call;
         let now = self.bus().now();
-        let network_and_account = self.bus().read(|state| {
-            let limits = MoveLimits::of(state, wallet, now)?;
-            Ok::<_, Refusal>(state.network_of(wallet).zip(Some(limits.account)))
-        })?;
+        let account = self
+            .bus()
+            .read(|state| MoveLimits::of(state, wallet, now).map(|limits| limits.account))?;
         let missing = || Failure::NotFound { what: "wallet", id: wallet.to_string() };
-        let (network, account) = network_and_account.ok_or_else(missing)?;
+        let network = self.bus().read(|state| state.network_of(wallet)).ok_or_else(missing)?;
         let transfer = TransferId(self.bus().new_id());
         let intent = Intent {
             transfer,
@@ -380,9 +379,7 @@ impl Application {
             fees_from: account,
             fee_cap: channel.fee_cap,
         };
-        let from = AddressPath::OWN;
-        let coins = Vec::new();
-        let internal = Move { from, to: wallet, rotation: None, coins };
+        let internal = Move { from: AddressPath::OWN, to: wallet, rotation: None, utxos: vec![] };
         let command = Command::RequestMove(MoveRequested { intent, internal });
         self.answer(&caller, once, command, json!({ "transaction": transfer })).await
     }
@@ -401,5 +398,49 @@ impl Application {
     pub fn last_liquidity(&self, network: Network) -> Option<(Timestamp, Liquidity)> {
         let compared = self.0.parts.last_comparison.as_ref()?.of(network)?;
         Some((compared.at, compared.liquidity?))
+    }
+}
+
+/// The label to give.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ChangeLabel {
+    /// What gets the label: `wallet-`, `signer-`, `client-` or `account-`, followed by the id.
+    #[schema(value_type = String)]
+    labelled: Labelled,
+    /// The label, in 1 to 200 characters. Don't name people: nobody can delete it from the log.
+    #[schema(value_type = String)]
+    label: Label,
+}
+
+impl Application {
+    /// Gives a label without asking a quorum. Refused if a wallet or a signer has one already, because approvers rely
+    /// on it.
+    async fn change_label(self, call: Call<ChangeLabel>) -> Result<views::LabelChanged, Failure> {
+        let ChangeLabel { labelled, label } = call.request;
+        let response = json!({ "labelled": labelled, "label": label });
+        let command = Command::ChangeLabel { labelled, label, person: call.caller.person };
+        self.answer(&call.caller, call.once, command, response).await
+    }
+
+    /// Labels what the same request has created. `kind` and `id` must be from the stored answer, because a repeated
+    /// request creates nothing, and so has no new id.
+    pub(super) async fn label_new(
+        &self,
+        caller: &Caller,
+        once: IdempotentRequest,
+        kind: &str,
+        id: &str,
+        label: Option<Label>,
+    ) -> Result<(), Failure> {
+        let Some(label) = label else { return Ok(()) };
+        let labelled = format!("{kind}-{id}")
+            .parse::<Labelled>()
+            .map_err(|error| Failure::Corrupt(format!("a stored answer: {error}")));
+        let labelled = self.stop_if_corrupt(labelled)?;
+        let command = Command::ChangeLabel { labelled, label, person: caller.person };
+        let once = once.part(&format!("{kind}-label"));
+        self.execute(caller, once, command, Value::Null).await?;
+        Ok(())
     }
 }

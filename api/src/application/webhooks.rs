@@ -30,8 +30,7 @@ pub(super) fn operations() -> Vec<Operation> {
         .roles(OPERATORS)
         .under_load(Load::BeforeOthers)
         .pages(&["/security"])
-        .list_of::<views::Alarm>()
-        .answers(200, "All alarms."),
+        .list_of::<views::Alarm>(),
         get(
             "read-webhooks",
             "/api/v1/webhooks",
@@ -42,8 +41,7 @@ pub(super) fn operations() -> Vec<Operation> {
             "A webhook is an address to which the server posts what happens.",
         )
         .roles(WEBHOOK_READERS)
-        .list_of::<views::Webhook>()
-        .answers(200, "All webhooks."),
+        .list_of::<views::Webhook>(),
         get_with_query(
             "read-webhook-messages",
             "/api/v1/webhooks/{id}/messages",
@@ -52,8 +50,7 @@ pub(super) fn operations() -> Vec<Operation> {
             },
         )
         .says("Returns messages to a webhook, oldest first.", "")
-        .roles(WEBHOOK_READERS)
-        .answers(200, "Some messages."),
+        .roles(WEBHOOK_READERS),
     ]
 }
 
@@ -63,7 +60,8 @@ pub(super) fn operations() -> Vec<Operation> {
 #[into_params(parameter_in = Query)]
 struct MessageFilter {
     /// Returns only messages that are `waiting`, `delivered` or `given-up`.
-    state: Option<String>,
+    #[param(value_type = Option<String>)]
+    state: Option<Delivery>,
     /// The maximum number of messages to return: 1 to 500. Default: 100.
     limit: Option<u32>,
     /// Continues after this message. Take the value from `next` in the answer before.
@@ -95,8 +93,8 @@ impl Application {
             let queue = self.0.parts.webhooks.outbox().queue_status(endpoint.name())?;
             Ok(views::Webhook {
                 webhook: endpoint.name().to_owned(),
-                origin: endpoint.origin(),
-                events: endpoint.events().to_vec(),
+                origin: endpoint.url.origin().ascii_serialization(),
+                events: endpoint.config.events.clone(),
                 position: queue.cursor,
                 waiting: queue.waiting,
                 given_up: queue.given_up,
@@ -114,16 +112,11 @@ impl Application {
         self.require_webhook(webhook)?;
         let paging = Paging { limit: filter.limit, after: filter.after, newest_first: None };
         let page = paging.page()?;
-        let state = filter.state.as_ref().map(|name| {
-            Delivery::of(name).ok_or_else(|| {
-                Failure::Malformed("state can be `waiting`, `delivered` or `given-up`".to_owned())
-            })
-        });
         let after = filter.after.unwrap_or(0);
         // One message more than the page holds shows whether there is another page. `cut` removes it.
         let limit = page.and_one_more().limit;
         let mut messages =
-            self.0.parts.webhooks.outbox().list(webhook, state.transpose()?, after, limit)?;
+            self.0.parts.webhooks.outbox().list(webhook, filter.state, after, limit)?;
         let next = page.cut(&mut messages, |message| message.place);
         Ok(views::WebhookMessagePage {
             items: messages.into_iter().map(Into::into).collect(),
@@ -144,12 +137,8 @@ impl Application {
     }
 
     fn require_webhook(&self, webhook: &str) -> Result<(), Failure> {
-        let exists =
-            self.0.parts.webhooks.endpoints().iter().any(|endpoint| endpoint.name() == webhook);
-        if exists {
-            return Ok(());
-        }
-        Err(Failure::NotFound { what: "webhook", id: webhook.to_owned() })
+        let missing = || Failure::NotFound { what: "webhook", id: webhook.to_owned() };
+        self.0.parts.webhooks.endpoint(webhook).map(drop).ok_or_else(missing)
     }
 }
 

@@ -64,7 +64,7 @@ const READ_ENTRIES: &str = "read-entry-bundle";
 pub struct Settings {
     /// Whether API tokens may use operations for which a person in a browser must step up. Default:
     /// yes, because scripts can't step up.
-    pub tokens_act: bool,
+    pub tokens_skip_step_up: bool,
     /// Whether anybody may read log entries. It is set in `[transparency]`.
     #[serde(skip)]
     pub public_entries: bool,
@@ -72,7 +72,7 @@ pub struct Settings {
 
 impl Default for Settings {
     fn default() -> Self {
-        Self { tokens_act: true, public_entries: false }
+        Self { tokens_skip_step_up: true, public_entries: false }
     }
 }
 
@@ -216,7 +216,7 @@ impl Authorisation {
         let in_session = matches!(caller.via, Credential::Session { .. } | Credential::Guest);
         let (may_act, is_in_scope) = match &caller.via {
             Credential::Session { .. } | Credential::Guest => (caller.stepped_up(), true),
-            Credential::Token(_) => (self.settings.tokens_act, true),
+            Credential::Token(_) => (self.settings.tokens_skip_step_up, true),
             Credential::Machine { scopes } => {
                 (true, scopes.is_empty() || scopes.contains(operation))
             }

@@ -222,7 +222,8 @@ fn an_important_request_needs_a_step_up_and_the_refusal_says_so() {
     // Stepping up would not help, so the caller isn't asked to.
     let refused = authorisation.require(&not_stepped_up, "answer-proposal");
     assert!(matches!(refused, Err(Failure::Refused(_))), "{refused:?}");
-    let restricted_tokens = with_settings(Settings { tokens_act: false, ..Settings::default() });
+    let restricted_tokens =
+        with_settings(Settings { tokens_skip_step_up: false, ..Settings::default() });
     let by_token = caller(token(), [Role::Initiator]);
     assert!(!restricted_tokens.permits(&by_token, "request-transfer"));
     assert!(restricted_tokens.permits(&by_token, "read-accounts"));

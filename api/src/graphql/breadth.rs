@@ -57,11 +57,8 @@ impl Extension for Breadth {
         let document = next.run(context, query, variables).await?;
         for (_, operation) in document.operations.iter() {
             let fragments = &document.fragments;
-            let roots = 0;
-            let aliases = 0;
-            let looked_at = 0;
             let mut count =
-                Count { breadth: self, variables, fragments, roots, aliases, looked_at };
+                Count { breadth: self, variables, fragments, roots: 0, aliases: 0, looked_at: 0 };
             let complexity = count.all(&operation.node.selection_set.node, 0, true);
             if complexity > self.complexity {
                 let reason = format!(

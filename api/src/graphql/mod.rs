@@ -17,7 +17,7 @@ use async_graphql_axum::{GraphQLProtocol, GraphQLWebSocket};
 use axum::{
     Json, Router,
     extract::{Request, State, WebSocketUpgrade},
-    response::{IntoResponse, Response},
+    response::{IntoResponse as _, Response},
 };
 use serde_json::Value;
 
@@ -27,7 +27,7 @@ use crate::{
     caller::Caller,
     config::Limits,
     failure::Failure,
-    rest::{Problem, ProblemDocument, RateLimits, Shared, bytes, document, json},
+    rest::{Problem, ProblemDocument, RateLimits, Shared, document, json},
     sign_in::{Peer, SignIn},
     slots::{Holder, Slots},
 };
@@ -73,8 +73,7 @@ pub async fn query(
     caller: Caller,
     request: Request,
 ) -> Result<Response, Problem> {
-    let body = bytes(request, &()).await?;
-    let request: async_graphql::Request = json(&body)?;
+    let request: async_graphql::Request = json(request).await?;
     let response = graph.schema.execute(request.data(caller)).await;
     Ok(Json(response).into_response())
 }
@@ -94,12 +93,11 @@ pub async fn subscribe(
     let upgrade =
         upgrade.max_message_size(64 * 1024).protocols(async_graphql::http::ALL_WEBSOCKET_PROTOCOLS);
     Ok(upgrade.on_upgrade(move |socket| async move {
-        let Graph { schema, sign_in, rates, slots, .. } = graph;
-        let connection = Connection::new(schema, sign_in, rates, from);
+        let connection = Connection::new(graph, from);
         let introduced = connection.clone();
         let serving = GraphQLWebSocket::new(socket, connection.clone(), protocol)
             .on_connection_init(move |payload| async move {
-                let introducing = introduced.introduce(&payload, &slots).await;
+                let introducing = introduced.introduce(&payload).await;
                 introducing.map_err(|failure| error(&failure))?;
                 // The connection has a caller's place now, so it gives the stranger's back.
                 drop(stranger);

@@ -1,26 +1,28 @@
 //! GraphQL types and values from OpenAPI schemas and JSON.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
+
 use async_graphql::{
     Value as GraphqlValue,
     dynamic::{FieldValue, TypeRef},
 };
 use serde_json::{Map, Value};
 
+use crate::rest::{has_type, pascal_case};
+
 /// JSON of any form.
 pub(super) const JSON: &str = "JSON";
 
 /// The type of an answer or a property, which can be null.
 pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
-    if let Some(reference) = schema.get("$ref").and_then(Value::as_str) {
-        let (_, name) = reference.rsplit_once('/').unwrap_or_default();
-        let target = document.pointer(reference.trim_start_matches('#')).unwrap_or(&Value::Null);
+    if let Some(name) = schema["$ref"].as_str().and_then(|path| path.rsplit('/').next()) {
+        let target = &document["components"]["schemas"][name];
         let has_fields = target.get("properties").is_some();
         return if has_fields { TypeRef::named(name) } else { output(document, target) };
     }
-    let variants = schema.get("oneOf").and_then(Value::as_array).into_iter().flatten();
-    if let [variant] =
-        variants.filter(|variant| !is(variant, "null")).collect::<Vec<_>>().as_slice()
-    {
+    let variants: Vec<_> =
+        items(schema, "oneOf").filter(|variant| !has_type(variant, "null")).collect();
+    if let [variant] = variants.as_slice() {
         return output(document, variant);
     }
     let scalars = [
@@ -29,11 +31,11 @@ pub(super) fn output(document: &Value, schema: &Value) -> TypeRef {
         ("number", TypeRef::FLOAT),
         ("boolean", TypeRef::BOOLEAN),
     ];
-    if let Some((_, name)) = scalars.iter().find(|(kind, _)| is(schema, kind)) {
+    if let Some((_, name)) = scalars.iter().find(|(kind, _)| has_type(schema, kind)) {
         return TypeRef::named(*name);
     }
-    match schema.get("items").filter(|_| is(schema, "array")) {
-        Some(items) => TypeRef::List(Box::new(not_null(output(document, items)))),
+    match schema.get("items").filter(|_| has_type(schema, "array")) {
+        Some(items) => TypeRef::List(Box::new(not_null_if(true, output(document, items)))),
         None => TypeRef::named(JSON),
     }
 }
@@ -45,22 +47,15 @@ pub(super) fn input(document: &Value, schema: &Value) -> TypeRef {
     if scalars.contains(&kind.type_name()) { kind } else { TypeRef::named(JSON) }
 }
 
-pub(super) fn not_null(kind: TypeRef) -> TypeRef {
-    TypeRef::NonNull(Box::new(kind))
+pub(super) fn not_null_if(is_required: bool, kind: TypeRef) -> TypeRef {
+    if is_required { TypeRef::NonNull(Box::new(kind)) } else { kind }
 }
 
 /// Whether the object always has this property, and it is never null.
 pub(super) fn has_always(object: &Value, name: &str, property: &Value) -> bool {
-    let mut required = object.get("required").and_then(Value::as_array).into_iter().flatten();
-    let variants = property.get("oneOf").and_then(Value::as_array).into_iter().flatten();
-    required.any(|field| field == name)
-        && !variants.chain([property]).any(|variant| is(variant, "null"))
-}
-
-fn is(schema: &Value, kind: &str) -> bool {
-    let declared = schema.get("type");
-    let kinds = declared.and_then(Value::as_array).into_iter().flatten();
-    kinds.chain(declared).any(|declared_kind| declared_kind == kind)
+    let mut variants = items(property, "oneOf").chain([property]);
+    items(object, "required").any(|field| field == name)
+        && !variants.any(|variant| has_type(variant, "null"))
 }
 
 /// A JSON value of a type. `None` is null.
@@ -87,25 +82,20 @@ pub(super) fn fields<'a>(
     value.get(name).and_then(Value::as_object).into_iter().flat_map(Map::iter)
 }
 
+/// The items of a JSON list, if `value` contains one under this name.
+pub(super) fn items<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    value[name].as_array().into_iter().flatten()
+}
+
 pub(super) fn text<'a>(value: &'a Value, name: &str) -> &'a str {
     value.get(name).and_then(Value::as_str).unwrap_or_default()
 }
 
 /// `newest_first` and `Newest-First` are `newestFirst` in GraphQL.
 pub(super) fn camel_case(name: &str) -> String {
-    let mut camel = String::new();
-    let mut starts_word = false;
-    for letter in name.chars() {
-        if matches!(letter, '_' | '-') {
-            starts_word = true;
-        } else if starts_word {
-            camel.push(letter.to_ascii_uppercase());
-            starts_word = false;
-        } else if camel.is_empty() {
-            camel.push(letter.to_ascii_lowercase());
-        } else {
-            camel.push(letter);
-        }
+    let mut camel = pascal_case(name);
+    if let Some(first) = camel.get_mut(..1) {
+        first.make_ascii_lowercase();
     }
     camel
 }

@@ -4,6 +4,8 @@
 //! Objects have such fields, too, so that a query can follow an id. An account has the field `transactions`, for
 //! example. The operation's parameter `account` is then no argument, but *inherited*: its value comes from the object.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null")]
+
 use std::sync::Arc;
 
 use async_graphql::{
@@ -13,13 +15,13 @@ use async_graphql::{
 use axum::{
     Router,
     body::{Body, to_bytes},
-    http::{Method, Request, header::CONTENT_TYPE},
+    http::{Method, Request},
 };
 use serde_json::{Map, Value};
 use tower::ServiceExt as _;
 
 use super::{
-    openapi::{self, camel_case, fields, text},
+    openapi::{self, camel_case, fields, items, not_null_if, text},
     problem,
 };
 use crate::{caller::Caller, rest::encoded};
@@ -67,8 +69,7 @@ pub(super) fn operations(document: &Value) -> Vec<Arc<Operation>> {
     let mut operations = Vec::new();
     for (path, methods) in fields(document, "paths") {
         for (method, operation) in methods.as_object().into_iter().flatten() {
-            let needs_cookie = operation.pointer("/tags/0").is_some_and(|tag| tag == "sign-in");
-            if !needs_cookie {
+            if operation["tags"][0] != "sign-in" {
                 operations.extend(Operation::read(document, path, method, operation));
             }
         }
@@ -85,21 +86,17 @@ impl Operation {
         let json = content.get("application/json");
         let answer = json.or_else(|| content.get("text/plain"))?.get("schema")?;
         let mut parameters = Vec::new();
-        for parameter in operation.get("parameters").and_then(Value::as_array).into_iter().flatten()
-        {
+        for parameter in items(operation, "parameters") {
             let place = match text(parameter, "in") {
                 "path" => ParameterLocation::Path,
                 "header" => ParameterLocation::Header,
                 _ => ParameterLocation::Query,
             };
-            let kind = openapi::input(document, parameter.get("schema").unwrap_or(&Value::Null));
-            let is_required = parameter.get("required").is_some_and(|required| required == true);
-            parameters.push(Parameter {
-                name: text(parameter, "name").to_owned(),
-                place,
-                kind: if is_required { openapi::not_null(kind) } else { kind },
-                description: text(parameter, "description").to_owned(),
-            });
+            let is_required = parameter["required"] == true;
+            let kind = not_null_if(is_required, openapi::input(document, &parameter["schema"]));
+            let name = text(parameter, "name").to_owned();
+            let description = text(parameter, "description").to_owned();
+            parameters.push(Parameter { name, place, kind, description });
         }
         let body = operation.pointer("/requestBody/content/application~1json/schema");
         parameters.extend(body.into_iter().flat_map(|schema| body_parameters(document, schema)));
@@ -149,22 +146,18 @@ impl Operation {
             inherited.as_ref().is_some_and(|inherited| inherited.parameter == parameter.name)
         };
         let arguments = self.parameters.iter().filter(|parameter| !is_inherited(parameter));
-        let arguments: Vec<_> = arguments
-            .map(|parameter| {
-                let argument = InputValue::new(camel_case(&parameter.name), parameter.kind.clone());
-                argument.description(parameter.description.clone())
-            })
-            .collect();
+        let argument = |Parameter { name, kind, description, .. }: &Parameter| {
+            InputValue::new(camel_case(name), kind.clone()).description(description)
+        };
+        let arguments: Vec<_> = arguments.map(argument).collect();
         // A field can be null, so that an error leaves the other fields alone.
         let field = Field::new(name, self.answer.clone(), move |context| {
             let request = operation.request(&context, inherited.as_ref());
             let operation = Arc::clone(&operation);
             let router = router.clone();
             FieldFuture::new(async move {
-                match request? {
-                    Some(request) => operation.call(router, request).await,
-                    None => Ok(None),
-                }
+                let Some(request) = request? else { return Ok(None) };
+                operation.call(router, request).await
             })
         });
         arguments.into_iter().fold(field.description(self.description.clone()), Field::argument)
@@ -183,46 +176,32 @@ impl Operation {
         let mut body = Value::Object(Map::new());
         for parameter in &self.parameters {
             let name = &parameter.name;
-            let value = match inherited.filter(|inherited| inherited.parameter == *name) {
-                Some(inherited) => {
-                    let object = context.parent_value.try_downcast_ref::<Value>()?;
-                    match object.get(&inherited.property).filter(|value| !value.is_null()) {
-                        Some(value) => value.clone(),
-                        None => return Ok(None),
-                    }
-                }
-                None => {
-                    match context.args.get(&camel_case(name)).filter(|value| !value.is_null()) {
-                        Some(value) => value.as_value().clone().into_json()?,
-                        None => continue,
-                    }
-                }
+            let source = inherited.filter(|inherited| inherited.parameter == *name);
+            let value = if let Some(inherited) = source {
+                let object = context.parent_value.try_downcast_ref::<Value>()?;
+                let value = object.get(&inherited.property).filter(|value| !value.is_null());
+                let Some(value) = value else { return Ok(None) };
+                value.clone()
+            } else {
+                let argument = context.args.get(&camel_case(name)).filter(|value| !value.is_null());
+                let Some(argument) = argument else { continue };
+                argument.as_value().clone().into_json()?
             };
             let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-            match (parameter.place, &mut body) {
-                (ParameterLocation::Path, _) => {
+            match parameter.place {
+                ParameterLocation::Path => {
                     path = path.replace(&format!("{{{name}}}"), &encoded(&text));
                 }
-                (ParameterLocation::Query, _) => {
-                    query = format!("{query}{name}={}&", encoded(&text));
-                }
-                (ParameterLocation::Header, _) => {
-                    request = request.header(name.as_str(), text.as_bytes());
-                }
-                (ParameterLocation::Field, Value::Object(fields)) => {
-                    fields.insert(name.clone(), value);
-                }
-                (ParameterLocation::Field | ParameterLocation::Body, body) => *body = value,
+                ParameterLocation::Query => query = format!("{query}{name}={}&", encoded(&text)),
+                ParameterLocation::Header => request = request.header(name, text.as_bytes()),
+                ParameterLocation::Field => body[name] = value,
+                ParameterLocation::Body => body = value,
             }
         }
         let caller = context.data::<Caller>()?.clone();
         let request = request.uri(format!("{path}?{query}")).extension(caller);
-        let request = if self.method == Method::GET {
-            request.body(Body::empty())
-        } else {
-            request.header(CONTENT_TYPE, "application/json").body(Body::from(body.to_string()))
-        };
-        Ok(Some(request?))
+        // Routes that read ignore the body.
+        Ok(Some(request.body(Body::from(body.to_string()))?))
     }
 
     async fn call(
@@ -251,22 +230,20 @@ fn body_parameters(document: &Value, schema: &Value) -> Vec<Parameter> {
     let definition =
         reference.and_then(|reference| document.pointer(reference.trim_start_matches('#')));
     let object = definition.unwrap_or(schema);
-    let parameters: Vec<_> = fields(object, "properties")
-        .map(|(name, property)| {
-            let kind = openapi::input(document, property);
-            let has_always = openapi::has_always(object, name, property);
-            Parameter {
-                name: name.clone(),
-                place: ParameterLocation::Field,
-                kind: if has_always { openapi::not_null(kind) } else { kind },
-                description: text(property, "description").to_owned(),
-            }
-        })
-        .collect();
+    let mut parameters = Vec::new();
+    for (name, property) in fields(object, "properties") {
+        let is_required = openapi::has_always(object, name, property);
+        parameters.push(Parameter {
+            name: name.clone(),
+            place: ParameterLocation::Field,
+            kind: not_null_if(is_required, openapi::input(document, property)),
+            description: text(property, "description").to_owned(),
+        });
+    }
     if !parameters.is_empty() {
         return parameters;
     }
-    let kind = openapi::not_null(TypeRef::named(openapi::JSON));
+    let kind = not_null_if(true, TypeRef::named(openapi::JSON));
     let description = text(object, "description").to_owned();
     vec![Parameter { name: "body".to_owned(), place: ParameterLocation::Body, kind, description }]
 }

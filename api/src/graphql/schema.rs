@@ -67,8 +67,7 @@ fn object(
 }
 
 fn property_field(document: &Value, name: &str, schema: &Value, is_always: bool) -> Field {
-    let kind = openapi::output(document, schema);
-    let kind = if is_always { openapi::not_null(kind) } else { kind };
+    let kind = openapi::not_null_if(is_always, openapi::output(document, schema));
     let key = name.to_owned();
     let own = kind.clone();
     let field = Field::new(camel_case(name), kind, move |context| {

@@ -1,5 +1,5 @@
 //! Subscriptions: entries of the log as they are written, over a WebSocket. Each message counts as a request of
-//! its caller, and the token is checked again each time.
+//! its caller, and the token and its permission are checked again each time.
 
 use std::{
     net::IpAddr,
@@ -10,7 +10,7 @@ use std::{
 use async_graphql::{
     Executor, Request, Response, Result, ServerError,
     dynamic::{
-        FieldValue, InputValue, ResolverContext, Schema, Subscription, SubscriptionField,
+        FieldValue, InputValue, ResolverContext, Subscription, SubscriptionField,
         SubscriptionFieldFuture, TypeRef,
     },
 };
@@ -20,14 +20,14 @@ use futures::{
 };
 use tokio::sync::{Notify, OwnedSemaphorePermit, Semaphore};
 
-use super::error;
+use super::{Graph, error};
 use crate::{
     application::{Application, views},
     caller::Caller,
     failure::Failure,
-    rest::{ProblemDocument, RateLimits},
+    rest::ProblemDocument,
     sign_in::{PresentedToken, SignIn},
-    slots::{Holder, Slot, Slots},
+    slots::{Holder, Slot},
 };
 
 /// The most streams of one connection.
@@ -50,17 +50,20 @@ fn follow<'a>(
 ) -> Result<impl Stream<Item = Result<FieldValue<'a>>> + use<'a>> {
     let application = context.data::<Application>()?;
     let caller = context.data::<Caller>()?;
-    application
-        .authorisation()
-        .require(caller, "read-events")
-        .map_err(|failure| error(&failure))?;
+    let permitted = application.authorisation().require(caller, "read-events");
+    permitted.map_err(|failure| error(&failure))?;
     let after = context.args.get("after").map_or(Ok(0), |after| after.u64())?;
     let sign_in = Arc::clone(context.data::<Arc<SignIn>>()?);
     let presented = context.data::<PresentedToken>()?.clone();
+    let owned_application = application.clone();
     let may_read = move || {
+        let application = owned_application.clone();
         let sign_in = Arc::clone(&sign_in);
         let presented = presented.clone();
-        async move { sign_in.by_token(&presented).await.map(drop) }
+        async move {
+            let caller = sign_in.by_token(&presented).await?;
+            application.authorisation().require(&caller, "read-events")
+        }
     };
     let events = application.follow(after, may_read).map_err(|failure| error(&failure))?;
     Ok(events.map(entry))
@@ -76,42 +79,28 @@ fn entry<'a>(entry: Result<views::LogEntry, Failure>) -> Result<FieldValue<'a>> 
 pub(super) struct Connection(Arc<ConnectionParts>);
 
 struct ConnectionParts {
-    schema: Schema,
-    sign_in: Arc<SignIn>,
-    rates: Arc<RateLimits>,
+    graph: Graph,
     from: IpAddr,
-    token: OnceLock<PresentedToken>,
-    /// Its place among all subscriptions.
-    slot: OnceLock<Slot>,
+    /// The caller's token, and the connection's place among all subscriptions.
+    admission: OnceLock<(PresentedToken, Slot)>,
     introduced: Notify,
     streams: Arc<Semaphore>,
 }
 
 impl Connection {
-    pub(super) fn new(
-        schema: Schema,
-        sign_in: Arc<SignIn>,
-        rates: Arc<RateLimits>,
-        from: IpAddr,
-    ) -> Self {
+    pub(super) fn new(graph: Graph, from: IpAddr) -> Self {
+        let streams = Arc::new(Semaphore::new(STREAMS));
         Self(Arc::new(ConnectionParts {
-            schema,
-            sign_in,
-            rates,
+            graph,
             from,
-            token: OnceLock::new(),
-            slot: OnceLock::new(),
+            admission: OnceLock::new(),
             introduced: Notify::new(),
-            streams: Arc::new(Semaphore::new(STREAMS)),
+            streams,
         }))
     }
 
     /// Takes the token of `connection_init`: `{"token": "sr1_…"}` or `{"Authorization": "Bearer sr1_…"}`.
-    pub(super) async fn introduce(
-        &self,
-        payload: &serde_json::Value,
-        slots: &Slots,
-    ) -> Result<(), Failure> {
+    pub(super) async fn introduce(&self, payload: &serde_json::Value) -> Result<(), Failure> {
         let text = |wanted: &str| {
             let mut fields = payload.as_object()?.iter();
             // Like the name of a header, it may be written in any case.
@@ -122,10 +111,9 @@ impl Connection {
         let token = text("token").and_then(|token| PresentedToken::new(token, from));
         let token = token.or_else(|| PresentedToken::bearer(text("authorization")?, from));
         let presented = token.ok_or(Failure::Unauthenticated)?;
-        let caller = self.0.sign_in.by_token(&presented).await?;
-        let slot = slots.take(Holder::Caller(caller.person))?;
-        let _ = self.0.slot.set(slot);
-        let _ = self.0.token.set(presented);
+        let caller = self.0.graph.sign_in.by_token(&presented).await?;
+        let slot = self.0.graph.slots.take(Holder::Caller(caller.person))?;
+        let _ = self.0.admission.set((presented, slot));
         self.0.introduced.notify_one();
         Ok(())
     }
@@ -139,20 +127,20 @@ impl Connection {
     }
 
     async fn admit(&self) -> Result<(Caller, PresentedToken, OwnedSemaphorePermit), Failure> {
-        let presented = self.0.token.get().ok_or(Failure::Unauthenticated)?.clone();
-        let caller = self.0.sign_in.by_token(&presented).await?;
-        self.0.rates.take(&caller)?;
+        let (presented, _) = self.0.admission.get().ok_or(Failure::Unauthenticated)?;
+        let caller = self.0.graph.sign_in.by_token(presented).await?;
+        self.0.graph.rates.take(&caller)?;
         let stream = Arc::clone(&self.0.streams).try_acquire_owned().map_err(|_| {
             Failure::Unavailable(format!("this connection has {STREAMS} streams: close one"))
         })?;
-        Ok((caller, presented, stream))
+        Ok((caller, presented.clone(), stream))
     }
 }
 
 impl Executor for Connection {
     async fn execute(&self, request: Request) -> Response {
         match self.admit().await {
-            Ok((caller, _, _stream)) => self.0.schema.execute(request.data(caller)).await,
+            Ok((caller, _, _stream)) => self.0.graph.schema.execute(request.data(caller)).await,
             Err(failure) => refused(&failure),
         }
     }
@@ -164,19 +152,18 @@ impl Executor for Connection {
     ) -> BoxStream<'static, Response> {
         let connection = self.clone();
         let answers = async move {
-            match connection.admit().await {
-                Ok((caller, token, permit)) => {
-                    let schema = &connection.0.schema;
-                    let answers = schema.execute_stream(request.data(caller).data(token));
-                    // The permit is dropped when the stream ends.
-                    answers
-                        .inspect(move |_| {
-                            let _held = &permit;
-                        })
-                        .boxed()
-                }
-                Err(failure) => stream::iter([refused(&failure)]).boxed(),
-            }
+            let (caller, token, permit) = match connection.admit().await {
+                Ok(admitted) => admitted,
+                Err(failure) => return stream::iter([refused(&failure)]).boxed(),
+            };
+            let answers =
+                connection.0.graph.schema.execute_stream(request.data(caller).data(token));
+            // The permit is dropped when the stream ends.
+            answers
+                .inspect(move |_| {
+                    let _held = &permit;
+                })
+                .boxed()
         };
         answers.flatten_stream().boxed()
     }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use strongroom_commands::{
     Bus,
     deadlines::{Milestone, Pending, Period, Reminder, reminders},
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::{
     ClearanceStatus, DepositId, PersonId, ProposalId, State, Timestamp, can_answer,
@@ -110,10 +110,6 @@ impl Job for Mailer {
     }
 
     /// The job looks at intervals instead, so that a busy log doesn't make it read all proposals again and again.
-    fn woken_by(&self, _: Wakeup) -> Vec<PersonId> {
-        vec![]
-    }
-
     async fn step(&self, id: &PersonId, memory: &mut Option<LastMail>) -> Result<Next, StepError> {
         // Programs, and people who have left, get no mail.
         let person = self.bus.read(|state| state.charter.in_force().ok()?.people.get(id).cloned());

@@ -8,7 +8,7 @@ use axum::{
     extract::{ConnectInfo, FromRequestParts, MatchedPath, Request, State},
     http::{Method, header::AUTHORIZATION, request::Parts},
     middleware::Next,
-    response::{IntoResponse as _, Response},
+    response::Response,
 };
 use strongroom_domain::{Refusal, Rule};
 
@@ -22,7 +22,7 @@ use crate::{
         CurrentSession, Peer, PresentedToken,
         request_signature::{CONTENT_DIGEST, SIGNATURE_INPUT, check_digest},
     },
-    slots::{Holder, Slot},
+    slots::Holder,
 };
 
 /// Handlers get the caller from here.
@@ -32,40 +32,34 @@ pub async fn check(
     route: MatchedPath,
     mut request: Request,
     next: Next,
-) -> Response {
-    let operation = match operation_of(request.method(), &route) {
-        Ok(operation) => operation,
-        Err(failure) => return Problem(failure).into_response(),
-    };
-    let peer = match Peer::of(socket, request.headers(), shared.sign_in.proxies()) {
-        Ok(peer) => peer,
-        Err(failure) => return Problem(failure).into_response(),
-    };
+) -> Result<Response, Problem> {
+    let operation = operation_of(request.method(), &route)?;
+    let peer = Peer::of(socket, request.headers(), shared.sign_in.proxies())?;
     request.extensions_mut().insert(peer);
     let authorisation = shared.application.authorisation();
+    let load = authorisation.load(operation);
+    // A slot is dropped, and so free again, when the response is there.
     if authorisation.permits_anybody(operation) {
-        return match shared
-            .rates
-            .slot(authorisation.load(operation), Holder::Stranger(network_of(peer.0)))
-        {
-            Ok(_slot) => next.run(request).await,
-            Err(failure) => Problem(failure).into_response(),
-        };
+        let _slot = shared.rates.slot(load, Holder::Stranger(network_of(peer.0)))?;
+        return Ok(next.run(request).await);
     }
-    let (mut parts, body) = request.into_parts();
-    match admit(&shared, operation, peer, &mut parts, body).await {
-        // The slot is dropped, and so free again, when the response is there.
-        Ok((_slot, caller, body)) => {
-            parts.extensions.insert(caller);
-            next.run(Request::from_parts(parts, body)).await
+    // Whoever guesses tokens or signatures is soon told only that there were too many requests.
+    let count_guess = |failure: Failure| {
+        if matches!(failure, Failure::Unauthenticated | Failure::RequestSignature(_)) {
+            return shared.rates.failed(peer.0).err().unwrap_or(failure);
         }
-        Err(failure @ (Failure::Unauthenticated | Failure::RequestSignature(_))) => {
-            // Whoever guesses tokens or signatures is soon told only that there were too many requests.
-            let too_many = shared.rates.failed(peer.0).err();
-            Problem(too_many.unwrap_or(failure)).into_response()
-        }
-        Err(failure) => Problem(failure).into_response(),
+        failure
+    };
+    let (mut parts, mut body) = request.into_parts();
+    let caller = identify(&shared, peer, &mut parts).await.map_err(count_guess)?;
+    let _slot = shared.rates.admit(load, &caller)?;
+    authorisation.require(&caller, operation)?;
+    // The signature covers the body's digest. The body can come slowly, so the caller has taken a slot before.
+    if matches!(caller.via, Credential::Machine { .. }) {
+        body = signed_body(&shared, &parts, body).await.map_err(count_guess)?;
     }
+    parts.extensions.insert(caller);
+    Ok(next.run(Request::from_parts(parts, body)).await)
 }
 
 /// Checks whether the caller of a GraphQL query may use the route that one of its fields calls.
@@ -86,27 +80,6 @@ pub async fn check_caller(
 fn operation_of(method: &Method, route: &MatchedPath) -> Result<&'static str, Failure> {
     operations::of_route(method.as_str(), route.as_str())
         .ok_or_else(|| Refusal::new(Rule::RoleMissing, "this route isn't available").into())
-}
-
-/// Returns the caller if they may do this, and their slot among the open requests.
-async fn admit(
-    shared: &Shared,
-    operation: &str,
-    peer: Peer,
-    parts: &mut Parts,
-    body: Body,
-) -> Result<(Option<Slot>, Caller, Body), Failure> {
-    let caller = identify(shared, peer, parts).await?;
-    let authorisation = shared.application.authorisation();
-    let slot = shared.rates.admit(authorisation.load(operation), &caller)?;
-    authorisation.require(&caller, operation)?;
-    let body = match caller.via {
-        // The signature covers the body's digest. The body can come slowly, so the caller has taken a
-        // slot before.
-        Credential::Machine { .. } => signed_body(shared, parts, body).await?,
-        Credential::Session { .. } | Credential::Guest | Credential::Token(_) => body,
-    };
-    Ok((slot, caller, body))
 }
 
 /// The first of these counts: a token, a signature, a cookie.
@@ -132,7 +105,7 @@ async fn identify(shared: &Shared, peer: Peer, parts: &mut Parts) -> Result<Call
 /// Fails unless the body matches its signed digest.
 async fn signed_body(shared: &Shared, parts: &Parts, body: Body) -> Result<Body, Failure> {
     // The route may take less, and refuses it later.
-    let body = axum::body::to_bytes(body, shared.body_bytes.max(MAX_PSBT_BYTES)).await;
+    let body = axum::body::to_bytes(body, shared.max_body_bytes.max(MAX_PSBT_BYTES)).await;
     let body = body.map_err(|_too_long| Failure::TooLarge)?;
     if parts.headers.contains_key(CONTENT_DIGEST) {
         check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
@@ -148,8 +121,7 @@ impl<S: Sync> FromRequestParts<S> for Caller {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let caller = parts.extensions.get::<Self>().cloned();
-        caller.ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().cloned().ok_or(Problem(Failure::Unauthenticated))
     }
 }
 
@@ -157,8 +129,7 @@ impl<S: Sync> FromRequestParts<S> for Peer {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let peer = parts.extensions.get::<Self>().copied();
-        peer.ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().copied().ok_or(Problem(Failure::Unauthenticated))
     }
 }
 
@@ -166,7 +137,6 @@ impl<S: Sync> FromRequestParts<S> for CurrentSession {
     type Rejection = Problem;
 
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Self, Problem> {
-        let current = parts.extensions.get::<Self>().cloned();
-        current.ok_or(Problem(Failure::Unauthenticated))
+        parts.extensions.get::<Self>().cloned().ok_or(Problem(Failure::Unauthenticated))
     }
 }

@@ -23,11 +23,11 @@ pub(crate) struct QueryParameters<T>(pub T);
 pub struct Id<T>(pub T);
 
 /// Refuses other types than JSON. Without a type, JSON is assumed.
-pub(crate) async fn bytes<S: Send + Sync>(request: Request, state: &S) -> Result<Bytes, Problem> {
+pub(super) async fn bytes(request: Request) -> Result<Vec<u8>, Problem> {
     if !says_json(request.headers()) {
         return Err(Problem(Failure::MediaType));
     }
-    Bytes::from_request(request, state).await.map_err(|rejection| {
+    Bytes::from_request(request, &()).await.map(Vec::from).map_err(|rejection| {
         if rejection.status() == StatusCode::PAYLOAD_TOO_LARGE {
             return Problem(Failure::TooLarge);
         }
@@ -41,21 +41,18 @@ fn says_json(headers: &HeaderMap) -> bool {
     media.is_some_and(|media| media.trim().eq_ignore_ascii_case("application/json"))
 }
 
-pub(crate) fn json<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Problem> {
-    Ok(read_json(bytes)?)
+pub(crate) async fn json<T: DeserializeOwned>(request: Request) -> Result<T, Problem> {
+    Ok(read_json(&bytes(request).await?)?)
 }
 
 /// Reads a request that takes effect only once, however often it is sent with the same key. No body and `{}` count as
 /// the same.
-pub(super) async fn idempotent<S: Send + Sync>(
-    request: Request,
-    state: &S,
-) -> Result<(IdempotentRequest, Bytes), Problem> {
+pub(super) async fn idempotent(request: Request) -> Result<(IdempotentRequest, Vec<u8>), Problem> {
     let key = request.headers().get(KEY).ok_or(Problem(Failure::KeyMissing))?;
     let key = key.to_str().map_err(|_| Problem(Failure::KeyMalformed))?.to_owned();
     let name = format!("{} {}", request.method(), request.uri().path());
-    let bytes = bytes(request, state).await?;
-    let body = if bytes.is_empty() { Value::Object(Map::new()) } else { json(&bytes)? };
+    let bytes = bytes(request).await?;
+    let body = if bytes.is_empty() { Value::Object(Map::new()) } else { read_json(&bytes)? };
     Ok((IdempotentRequest::new(&key, &name, body)?, bytes))
 }
 

@@ -1,19 +1,15 @@
 //! The OpenAPI document. It is made from the routes and the columns of reports. Only the schemas of `domain`'s types
 //! are written by hand.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
+
 use std::sync::LazyLock;
 
 use axum::Json;
 use serde_json::{Map, Value, json};
-use utoipa::{
-    OpenApi,
-    openapi::{
-        OpenApi as Document,
-        security::{HttpAuthScheme, HttpBuilder, SecurityScheme},
-    },
-};
+use utoipa::OpenApi;
 
-use super::{domain_schemas, examples, generators::for_generators, reports, rows};
+use super::{ProblemDocument, domain_schemas, examples, generators::for_generators, reports, rows};
 
 #[derive(OpenApi)]
 #[openapi(
@@ -28,75 +24,60 @@ use super::{domain_schemas, examples, generators::for_generators, reports, rows}
                        first answer again, even if it was an error.\n\n\
                        Errors are problem documents (RFC 9457). Their `type` never changes."
     ),
-    modifiers(&Bearer),
+    components(schemas(ProblemDocument)),
     security(("token" = []))
 )]
-struct Frame;
-
-struct Bearer;
-
-impl utoipa::Modify for Bearer {
-    fn modify(&self, document: &mut Document) {
-        let scheme = HttpBuilder::new()
-            .scheme(HttpAuthScheme::Bearer)
-            .description(Some(
-                "An API token, `sr1_<id>_<secret>`. `strongroom token issue` creates one.",
-            ))
-            .build();
-        let components = document.components.get_or_insert_default();
-        components.add_security_scheme("token", SecurityScheme::Http(scheme));
-    }
-}
-
-pub(super) fn frame() -> Document {
-    Frame::openapi()
-}
+pub(super) struct Frame;
 
 /// The document of all routes.
 pub fn document() -> &'static Value {
     static DOCUMENT: LazyLock<Value> = LazyLock::new(|| {
         let (_, frame) = &*super::DOCUMENTED;
         let mut document = serde_json::to_value(frame).unwrap_or_default();
-        let (operations, mut schemas) = reports::documentation();
+        let mut schemas = Map::new();
+        reports::describe_reports(&mut document["paths"], &mut schemas);
         schemas.extend(domain_schemas::schemas());
-        if let Some(Value::Object(paths)) = document.get_mut("paths") {
-            for (path, operation) in operations {
-                let methods = paths.entry(path).or_insert_with(|| json!({}));
-                if let Some(methods) = methods.as_object_mut() {
-                    methods.insert("get".to_owned(), operation);
-                }
-            }
-            rows::document(paths, &mut schemas);
-            share_problem(paths);
+        rows::describe_rows(&mut document["paths"], &mut schemas);
+        let components = &mut document["components"];
+        for (name, schema) in schemas {
+            components["schemas"][name] = schema;
         }
-        if let Some(Value::Object(components)) = document.get_mut("components") {
-            let problem = json!({ "$ref": "#/components/schemas/ProblemDocument" });
-            let content = json!({ "application/problem+json": { "schema": problem } });
-            let response = json!({
-                "description": "The request failed. `detail` says why, and `type` how.", "content": content,
-            });
-            components.insert("responses".to_owned(), json!({ "Problem": response }));
-        }
-        if let Some(Value::Object(all_schemas)) = document.pointer_mut("/components/schemas") {
-            all_schemas.extend(schemas);
-        }
+        components["securitySchemes"]["token"] = json!({
+            "type": "http", "scheme": "bearer",
+            "description": "An API token, `sr1_<id>_<secret>`. `strongroom token issue` creates one.",
+        });
+        components["responses"]["Problem"] = json!({
+            "description": "The request failed. `detail` says why, and `type` how.",
+            "content": { "application/problem+json": { "schema": reference("ProblemDocument") } },
+        });
+        values_mut(&mut document["paths"]).flat_map(values_mut).for_each(add_problem);
         examples::add(&mut document);
         document
     });
     &DOCUMENT
 }
 
-/// Gives all operations the same answer for failures, because each can fail in the same ways.
-fn share_problem(paths: &mut Map<String, Value>) {
-    let operations = paths.values_mut().filter_map(Value::as_object_mut).flat_map(Map::values_mut);
-    for operation in operations {
-        let Some(Value::Object(responses)) = operation.get_mut("responses") else { continue };
-        responses.retain(|status, _| status.starts_with('2'));
-        let problem = json!({ "$ref": "#/components/responses/Problem" });
-        // Progenitor takes `default` for a second answer of an operation that succeeds.
-        responses.insert("4XX".to_owned(), problem.clone());
-        responses.insert("5XX".to_owned(), problem);
+/// Gives an operation the answer for failures, because each can fail in the same ways.
+fn add_problem(operation: &mut Value) {
+    // Progenitor takes `default` for a second answer of an operation that succeeds.
+    for status in ["4XX", "5XX"] {
+        operation["responses"][status] = json!({ "$ref": "#/components/responses/Problem" });
     }
+}
+
+/// The values of an object's fields.
+pub(super) fn values_mut(object: &mut Value) -> impl Iterator<Item = &mut Value> {
+    object.as_object_mut().into_iter().flat_map(Map::values_mut)
+}
+
+pub(super) fn reference(schema: &str) -> Value {
+    json!({ "$ref": format!("#/components/schemas/{schema}") })
+}
+
+/// Whether a schema allows this type of JSON.
+pub(crate) fn has_type(schema: &Value, kind: &str) -> bool {
+    let declared = &schema["type"];
+    declared == kind || declared.as_array().is_some_and(|kinds| kinds.contains(&kind.into()))
 }
 
 /// Returns this document, from which you can generate a client.

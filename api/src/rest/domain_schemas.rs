@@ -13,7 +13,7 @@ mod tests {
 
     use serde::{Serialize, de::DeserializeOwned};
     use serde_json::{Map, Value, json};
-    use strongroom_domain::{Token, approval_key, charter, clients, key, policy, price, proposal};
+    use strongroom_domain::{Token, approval_key, charter, clients, key, policy, proposal};
 
     static SCHEMAS: LazyLock<Map<String, Value>> =
         LazyLock::new(|| serde_json::from_str(include_str!("domain_schemas.json")).unwrap());
@@ -164,7 +164,6 @@ mod tests {
         compare::<policy::Quorum>("Quorum");
         compare::<policy::Valuation>("Valuation");
         compare::<proposal::Booking>("ProposedBooking");
-        compare::<price::Quoted>("SignedPrice");
         compare::<clients::ClientStatus>("ClientStatus");
         compare::<approval_key::Evidence>("ApprovalEvidence");
         compare::<approval_key::ApprovalKey>("ApprovalKey");
@@ -186,8 +185,7 @@ mod tests {
         for (name, command, pointer) in [
             ("PolicyDocument", "propose", "/subject/policy-change"),
             ("PolicyDocument", "tighten-policy", "/policy"),
-            ("SignedPrice", "quote-price", ""),
-            ("ClientStatus", "set-client-status", "/standing"),
+            ("ClientStatus", "set-client-status", "/status"),
             ("ApprovalEvidence", "answer-proposal", "/evidence"),
             ("ApprovalKey", "found", "/charter/people/1/approval_keys/0"),
             ("Witnessing", "found", "/charter/witnessing"),

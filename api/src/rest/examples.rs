@@ -1,9 +1,14 @@
 //! Adds examples to the OpenAPI document. Reports have their own; here are those of everything else.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
+
 use serde_json::{Map, Value, json};
 use strongroom_projections::REPORTS;
 
-use super::reports::{ID, example};
+use super::{
+    document::{has_type, reference, values_mut},
+    reports::{ID, example},
+};
 use crate::application::columns;
 
 /// Examples by the name of the field or parameter. If a name means several things, the name of its
@@ -52,7 +57,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("SearchResult.id", ID),
     ("SearchResult.kind", "wallet"),
     ("SetClientStatus.signed", r#"{"machine":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}"#),
-    ("ClientStatusSet.standing", "active"),
+    ("ClientStatusSet.status", "active"),
     ("SessionView.address", "203.0.113.7"),
     ("WalletDescriptor.change", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/1/*))#5v8c4ncq"),
     ("WalletDescriptor.deposit", "wsh(sortedmulti(2,[d34db33f/48h]xpub6E…/0/*))#x7lsdy3g"),
@@ -72,8 +77,7 @@ static EXAMPLES: &[(&str, &str)] = &[
         "checkpoints",
         r#"["strongroom/0193a5b0\n1200\nn4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg=\n\n— …"]"#,
     ),
-    ("code", "492039"),
-    ("coins", r#"["6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0"]"#),
+    ("utxos", r#"["6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7:0"]"#),
     ("contract", "0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359"),
     (
         "checkpoint.answer",
@@ -91,11 +95,10 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("end_session.id", "0193a5b0-7d3e"),
     (
         "entry",
-        r#"{"position":1200,"time":"2026-01-31T12:00:00.000000Z","actor":"saga","payload_root":"9f86…","prev":"4e07…"}"#,
+        r#"{"position":1200,"time":"2026-01-31T12:00:00.000000Z","actor":"worker","payload_root":"9f86…","prev":"4e07…"}"#,
     ),
     ("events", r#"["transfer.confirmed"]"#),
-    ("fee_total", "100000"),
-    ("fills", "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"),
+    ("funding", "bc1qw508d6qejxtdg4y5r3zarvary0c5xw7kv8f3t4"),
     ("groups", r#"["treasury"]"#),
     ("healthz.answer", "ok\n"),
     ("hidden", "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08"),
@@ -108,12 +111,12 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("job", "transfers"),
     ("label", "Main treasury"),
     ("lane", "transfer-0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
-    ("last", "200"),
+    ("last_result", "200"),
     ("limit", "100"),
     ("machine", ID),
     ("message", "msg_0193a5b0"),
     ("method", "passkey"),
-    ("most", "500000000"),
+    ("max", "500000000"),
     ("name", "ada"),
     ("networks", r#"["203.0.113.0/24"]"#),
     ("node", NODE),
@@ -137,7 +140,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("roles", r#"["initiator"]"#),
     ("root", "n4bQgYhMfWWaL+qgxVrQFaO/TxsrC4Is0V1sFbDwCgg="),
     ("scopes", r#"["read-accounts"]"#),
-    ("sealing_key", PUBLIC_KEY),
     ("session", "0193a5b0-7d3e"),
     ("since", "2026-01-31T12:00:00Z"),
     ("statement", "Strongroom asks you to approve a transfer.\n…"),
@@ -151,7 +153,6 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("via", "token"),
     ("webhook", "accounting"),
     ("webhook_messages.state", "delivered"),
-    ("witness_key", PUBLIC_KEY),
     ("witness_policy.answer", "log …\nwitness …\ngroup witnesses 2 w1 w2 w3\nquorum witnesses\n"),
 ];
 
@@ -179,26 +180,21 @@ const PROPOSALS: &str = include_str!("proposals.json");
 /// Adds an example to each field, parameter and text that has none.
 pub(super) fn add(document: &mut Value) {
     add_kinds_of_proposals(document);
-    if let Some(Value::Object(schemas)) = document.pointer_mut("/components/schemas") {
-        for (name, schema) in schemas {
-            add_to_fields(name, schema);
-            // A signer wrote these files, so their fields aren't documented here.
-            let file = written(name).and_then(|file| serde_json::from_str::<Value>(file).ok());
-            if let (Some(file), Some(schema)) = (file, schema.as_object_mut()) {
-                schema.insert("examples".to_owned(), json!([file]));
-            }
+    for (name, schema) in document["components"]["schemas"].as_object_mut().into_iter().flatten() {
+        add_to_fields(name, schema);
+        // A signer wrote these files, so their fields aren't documented here.
+        if let Some(file) = written(name).and_then(|file| file.parse::<Value>().ok()) {
+            schema["examples"] = json!([file]);
         }
     }
-    let paths = document.get_mut("paths").and_then(Value::as_object_mut).into_iter();
-    let methods = paths.flat_map(Map::values_mut).filter_map(Value::as_object_mut);
-    for operation in methods.flat_map(Map::values_mut) {
-        let id = text(operation, "operationId");
+    for operation in values_mut(&mut document["paths"]).flat_map(values_mut) {
+        let id = operation["operationId"].as_str().unwrap_or_default().to_owned();
         let parameters = operation.get_mut("parameters").and_then(Value::as_array_mut);
-        for parameter in parameters.into_iter().flatten().filter_map(Value::as_object_mut) {
-            let name = parameter.get("name").and_then(Value::as_str).unwrap_or_default();
-            let schema = parameter.get("schema").unwrap_or(&Value::Null);
-            let example = example_of(&id, name, schema);
-            parameter.entry("example").or_insert(example);
+        for parameter in parameters.into_iter().flatten() {
+            if parameter.get("example").is_none() {
+                let name = parameter["name"].as_str().unwrap_or_default();
+                parameter["example"] = example_of(&id, name, &parameter["schema"]);
+            }
         }
         add_to_texts(&id, operation);
     }
@@ -207,41 +203,30 @@ pub(super) fn add(document: &mut Value) {
 fn add_kinds_of_proposals(document: &mut Value) {
     let examples: Map<String, Value> = serde_json::from_str(PROPOSALS).unwrap_or_default();
     let kinds = examples.into_iter().map(|(kind, example)| {
-        let question = if kind == "policy-change" {
-            json!({ "$ref": "#/components/schemas/PolicyDocument", "examples": [example] })
-        } else if kind == "book" {
-            json!({ "$ref": "#/components/schemas/ProposedBooking", "examples": [example] })
-        } else {
-            json!({ "type": "object", "examples": [example] })
+        let mut question = match kind.as_str() {
+            "policy-change" => reference("PolicyDocument"),
+            "book" => reference("ProposedBooking"),
+            _ => json!({ "type": "object" }),
         };
+        question["examples"] = json!([example]);
         json!({ "type": "object", "required": [kind], "properties": { kind: question } })
     });
-    let subject = document.pointer_mut("/components/schemas/OpenProposal/properties/subject");
-    if let Some(subject) = subject.and_then(Value::as_object_mut) {
-        subject.remove("type");
-        subject.insert("oneOf".to_owned(), kinds.collect());
-    }
+    let subject = &mut document["components"]["schemas"]["OpenProposal"]["properties"]["subject"];
+    *subject = json!({ "description": subject["description"], "oneOf": kinds.collect::<Value>() });
 }
 
 /// Adds an example to each answer that is a text. JSON answers have examples in their schemas.
 fn add_to_texts(id: &str, operation: &mut Value) {
-    let answers = operation.get_mut("responses").and_then(Value::as_object_mut);
-    let contents = answers.into_iter().flat_map(Map::values_mut);
-    let contents = contents.filter_map(|answer| answer.get_mut("content")?.as_object_mut());
-    for body in contents.flat_map(Map::values_mut).filter_map(Value::as_object_mut) {
-        let is_text = body.get("schema").is_some_and(|schema| has_type(schema, "string"));
-        if let Some(example) = written(&format!("{id}.answer")).filter(|_| is_text) {
-            body.insert("example".to_owned(), example.into());
+    let Some(example) = written(&format!("{id}.answer")) else { return };
+    for body in values_mut(&mut operation["responses"]["200"]["content"]) {
+        if has_type(&body["schema"], "string") {
+            body["example"] = example.into();
         }
     }
 }
 
 fn written(name: &str) -> Option<&'static str> {
     EXAMPLES.iter().find(|(example_name, _)| *example_name == name).map(|(_, example)| *example)
-}
-
-fn text(value: &Value, name: &str) -> String {
-    value.get(name).and_then(Value::as_str).unwrap_or_default().to_owned()
 }
 
 fn add_to_fields(owner: &str, schema: &mut Value) {
@@ -291,12 +276,6 @@ fn example_of(owner: &str, name: &str, schema: &Value) -> Value {
         is("integer").then(|| 1.into()),
     ];
     candidates.into_iter().flatten().find(fits).unwrap_or_default()
-}
-
-fn has_type(schema: &Value, wanted: &str) -> bool {
-    let is = |kind: &Value| kind == wanted;
-    let kind = schema.get("type");
-    kind.is_some_and(|kind| is(kind) || kind.as_array().is_some_and(|kinds| kinds.iter().any(is)))
 }
 
 #[cfg(test)]

@@ -1,10 +1,15 @@
 //! Writes the OpenAPI document so that other people's generators understand it. `scripts/clients` tries two of them.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
+
 use std::mem::{replace, take};
 
 use serde_json::{Map, Value, json};
 
-use super::reports::pascal_case;
+use super::{
+    document::{reference, values_mut},
+    reports::pascal_case,
+};
 
 const CLIENT: &str = "#/components/schemas/Client";
 const CLIENT_RECORD: &str = "#/components/schemas/ClientRecord";
@@ -12,23 +17,20 @@ const CLIENT_RECORD: &str = "#/components/schemas/ClientRecord";
 /// The same document in OpenAPI 3.0, which every generator reads, and without names that generated code has itself.
 pub(super) fn for_generators(document: &Value) -> Value {
     let mut document = document.clone();
-    if let Some(version) = document.get_mut("openapi") {
-        *version = "3.0.3".into();
+    document["openapi"] = "3.0.3".into();
+    // Without a verb, the function that reads a client would be called `Client`, like a part of the generated code.
+    for read in values_mut(&mut document["paths"]).filter_map(|methods| methods.get_mut("get")) {
+        let id = &mut read["operationId"];
+        *id = format!("get_{}", id.as_str().unwrap_or_default()).into();
     }
-    if let Some(Value::Object(paths)) = document.get_mut("paths") {
+    if let Value::Object(paths) = &mut document["paths"] {
         // Only our router knows `{*index}`, which can contain slashes.
         let renamed = take(paths).into_iter();
         *paths = renamed.map(|(path, methods)| (path.replace("{*", "{"), methods)).collect();
-        // Without a verb, the function that reads a client would be called `Client`, like a part of the generated code.
-        let reads = paths.values_mut().filter_map(|methods| methods.get_mut("get"));
-        for id in reads.filter_map(|operation| operation.get_mut("operationId")) {
-            *id = format!("get_{}", id.as_str().unwrap_or_default()).into();
-        }
     }
-    if let Some(Value::Object(schemas)) = document.pointer_mut("/components/schemas") {
-        if let Some(client) = schemas.remove("Client") {
-            schemas.insert("ClientRecord".to_owned(), client);
-        }
+    if let Value::Object(schemas) = &mut document["components"]["schemas"] {
+        let client = schemas.remove("Client");
+        schemas.extend(client.map(|client| ("ClientRecord".to_owned(), client)));
         name_parts_of_variants(schemas);
     }
     simplify(&mut document);
@@ -45,8 +47,7 @@ fn name_parts_of_variants(schemas: &mut Map<String, Value>) {
         for (name, property) in properties.flatten() {
             if property.get("properties").is_some() {
                 let part = format!("{owner}{}", pascal_case(name));
-                let reference = json!({ "$ref": format!("#/components/schemas/{part}") });
-                parts.insert(part, replace(property, reference));
+                parts.insert(part.clone(), replace(property, reference(&part)));
             }
         }
     }

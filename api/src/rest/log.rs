@@ -2,7 +2,7 @@
 
 use axum::{
     extract::{Path, State},
-    http::{HeaderName, HeaderValue, header},
+    http::header::CACHE_CONTROL,
     response::IntoResponse,
 };
 use serde::Deserialize;
@@ -10,37 +10,28 @@ use strongroom_domain::TransferId;
 use utoipa::IntoParams;
 
 use super::{
-    Problem, Problems,
+    Problem,
     body::{Id, QueryParameters},
 };
 use crate::{application::Application, caller::Caller};
 
-const TEXT: HeaderValue = HeaderValue::from_static("text/plain; charset=utf-8");
-const BYTES: HeaderValue = HeaderValue::from_static("application/octet-stream");
 /// A checkpoint is replaced every few seconds.
-const A_MOMENT: HeaderValue = HeaderValue::from_static("no-cache");
+const A_MOMENT: &str = "no-cache";
 /// A tile never changes.
-const FOR_EVER: HeaderValue = HeaderValue::from_static("public, max-age=31536000, immutable");
+const FOR_EVER: &str = "public, max-age=31536000, immutable";
 /// Entries never change, but not everybody may see them.
-const FOR_EVER_HERE: HeaderValue = HeaderValue::from_static("private, max-age=31536000, immutable");
-
-type Headers = [(HeaderName, HeaderValue); 2];
-
-const fn headers(kind: HeaderValue, cache: HeaderValue) -> Headers {
-    [(header::CONTENT_TYPE, kind), (header::CACHE_CONTROL, cache)]
-}
+const FOR_EVER_HERE: &str = "private, max-age=31536000, immutable";
 
 /// Returns the newest checkpoint as a signed note (C2SP tlog-checkpoint).
 ///
 /// A checkpoint is a hash of all entries so far. It counts only if enough witnesses have signed it.
 #[utoipa::path(get, path = "/checkpoint", tag = "log", security(()), responses(
-    (status = 200, description = "The signed note.", body = String, content_type = "text/plain"),
-    Problems))]
+    (status = 200, description = "The signed note.", body = String, content_type = "text/plain")))]
 pub(super) async fn checkpoint(
     State(application): State<Application>,
 ) -> Result<impl IntoResponse, Problem> {
     let text = application.checkpoint()?.text.clone();
-    Ok((headers(TEXT, A_MOMENT), text))
+    Ok(([(CACHE_CONTROL, A_MOMENT)], text))
 }
 
 /// Returns hashes of the log's Merkle tree (C2SP tlog-tiles).
@@ -51,13 +42,13 @@ pub(super) async fn checkpoint(
            ("index" = String, Path, description = "The tile's number, in groups of three digits: \
                 all but the last begin with `x`. An unfinished tile ends with `.p/` and its width.")),
     responses((status = 200, description = "32 bytes for each hash.", body = [u8],
-               content_type = "application/octet-stream"), Problems))]
+               content_type = "application/octet-stream")))]
 pub(super) async fn tile(
     State(application): State<Application>,
     Path((level, index)): Path<(String, String)>,
 ) -> Result<impl IntoResponse, Problem> {
     let bytes = application.tile(&format!("{level}/{index}")).await?;
-    Ok((headers(BYTES, FOR_EVER), bytes))
+    Ok(([(CACHE_CONTROL, FOR_EVER)], bytes))
 }
 
 /// Returns entries of the log as they are hashed (C2SP tlog-tiles).
@@ -67,13 +58,13 @@ pub(super) async fn tile(
     params(("index" = String, Path,
         description = "The number of the bundle of 256 entries, written like a tile's.")),
     responses((status = 200, description = "The entries, each after its length in two bytes.",
-               body = [u8], content_type = "application/octet-stream"), Problems))]
+               body = [u8], content_type = "application/octet-stream")))]
 pub(super) async fn entry_bundle(
     State(application): State<Application>,
     Path(index): Path<String>,
 ) -> Result<impl IntoResponse, Problem> {
     let bytes = application.entry_bundle(&index).await?;
-    Ok((headers(BYTES, FOR_EVER_HERE), bytes))
+    Ok(([(CACHE_CONTROL, FOR_EVER_HERE)], bytes))
 }
 
 /// What a receipt shows of an entry.
@@ -93,28 +84,26 @@ pub(super) struct Shown {
 #[utoipa::path(get, path = "/api/v1/receipts/{position}", tag = "log",
     params(("position" = u64, Path, description = "The entry's number, starting at 1."), Shown),
     responses((status = 200, description = "The receipt.", body = String,
-        content_type = "text/plain"), Problems))]
+        content_type = "text/plain")))]
 pub(super) async fn receipt(
     State(application): State<Application>,
     Id(position): Id<u64>,
     QueryParameters(shown): QueryParameters<Shown>,
-) -> Result<impl IntoResponse, Problem> {
-    let text = application.receipt(position, shown.event).await?;
-    Ok(([(header::CONTENT_TYPE, TEXT)], text))
+) -> Result<String, Problem> {
+    Ok(application.receipt(position, shown.event).await?)
 }
 
 /// Returns the receipts of all entries about a transaction and its approval, in one file.
 #[utoipa::path(get, path = "/api/v1/transactions/{id}/receipts", tag = "log",
     params(("id" = uuid::Uuid, Path, description = "The transaction's id.")),
     responses((status = 200, description = "The receipts, one after the other.", body = String,
-        content_type = "text/plain"), Problems))]
+        content_type = "text/plain")))]
 pub(super) async fn transaction_receipts(
     State(application): State<Application>,
     caller: Caller,
     Id(id): Id<TransferId>,
-) -> Result<impl IntoResponse, Problem> {
-    let text = application.transaction_receipts(&caller, id).await?;
-    Ok(([(header::CONTENT_TYPE, TEXT)], text))
+) -> Result<String, Problem> {
+    Ok(application.transaction_receipts(&caller, id).await?)
 }
 
 /// Says which witnesses must sign a checkpoint (C2SP tlog-policy).
@@ -122,9 +111,9 @@ pub(super) async fn transaction_receipts(
 /// Software that checks receipts reads this text.
 #[utoipa::path(get, path = "/api/v1/log/policy", tag = "log",
     responses((status = 200, description = "The rule.", body = String,
-        content_type = "text/plain"), Problems))]
+        content_type = "text/plain")))]
 pub(super) async fn witness_policy(
     State(application): State<Application>,
-) -> Result<impl IntoResponse, Problem> {
-    Ok(([(header::CONTENT_TYPE, TEXT)], application.witness_policy()?))
+) -> Result<String, Problem> {
+    Ok(application.witness_policy()?)
 }

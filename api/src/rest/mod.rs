@@ -2,10 +2,10 @@
 
 pub mod authentication;
 mod body;
-mod controls;
+#[cfg(test)]
+mod compatibility;
 mod document;
 mod domain_schemas;
-mod enrolment;
 mod examples;
 mod generators;
 pub mod limits;
@@ -19,12 +19,15 @@ mod sessions;
 pub mod system;
 
 pub use body::Id;
-pub(crate) use body::{bytes, json};
+pub(crate) use body::json;
 pub use document::document;
+pub(crate) use document::has_type;
 pub use limits::RateLimits;
 pub use negotiation::tag_and_compress;
-pub use problem::{Problem, ProblemDocument, Problems};
+pub use problem::{Problem, ProblemDocument};
+pub(crate) use reports::pascal_case;
 pub use reports::{Next, encoded, read_query};
+pub use sessions::signing_in;
 
 use std::{
     collections::BTreeMap,
@@ -32,7 +35,7 @@ use std::{
 };
 
 use axum::{Router, extract::FromRef};
-use utoipa::openapi::OpenApi;
+use utoipa::{OpenApi as _, openapi::OpenApi};
 use utoipa_axum::{router::OpenApiRouter, routes};
 
 use self::reports::statements;
@@ -74,7 +77,7 @@ pub struct Shared {
     pub address: ServerAddress,
     pub rates: Arc<RateLimits>,
     /// In bytes.
-    pub body_bytes: usize,
+    pub max_body_bytes: usize,
 }
 
 impl Shared {
@@ -89,7 +92,7 @@ impl Shared {
             sign_in,
             address,
             rates: Arc::new(RateLimits::new(limits)),
-            body_bytes: limits.body_bytes,
+            max_body_bytes: limits.max_body_bytes,
         }
     }
 }
@@ -115,7 +118,7 @@ impl FromRef<Shared> for Application {
 
 /// Documented routes that aren't reports or rows, because they need more of HTTP.
 fn documented() -> OpenApiRouter<Shared> {
-    OpenApiRouter::with_openapi(document::frame())
+    OpenApiRouter::with_openapi(document::Frame::openapi())
         .merge(signing_in())
         .routes(routes!(log::checkpoint))
         .routes(routes!(log::tile))
@@ -126,33 +129,10 @@ fn documented() -> OpenApiRouter<Shared> {
         .routes(routes!(statements::account_statement))
         .routes(routes!(statements::posting_receipt))
         .routes(routes!(system::resend_webhook_message))
-        .routes(routes!(controls::controls))
+        .routes(routes!(system::controls))
         .routes(routes!(document::openapi))
         .routes(routes!(system::healthz))
         .routes(routes!(system::readyz))
-}
-
-/// Signing in and out, and a person's own sessions and passkeys.
-pub fn signing_in<S>() -> OpenApiRouter<S>
-where
-    S: Clone + Send + Sync + 'static,
-    Entrance: FromRef<S>,
-{
-    OpenApiRouter::new()
-        .routes(routes!(enrolment::begin_enrolment))
-        .routes(routes!(enrolment::finish_enrolment))
-        .routes(routes!(sessions::begin_passkey))
-        .routes(routes!(sessions::finish_passkey))
-        .routes(routes!(sessions::sign_in_by_invitation))
-        .routes(routes!(sessions::sign_in_by_recovery_code))
-        .routes(routes!(sessions::session, sessions::sign_out))
-        .routes(routes!(sessions::begin_step_up))
-        .routes(routes!(sessions::finish_step_up))
-        .routes(routes!(sessions::sessions, sessions::sign_out_everywhere))
-        .routes(routes!(sessions::end_session))
-        .routes(routes!(sessions::begin_new_passkey))
-        .routes(routes!(sessions::finish_new_passkey))
-        .routes(routes!(sessions::new_recovery_codes))
 }
 
 /// The routes of [`documented`] and their description. Making it takes longer than the rest of all routers, so it is

@@ -164,7 +164,7 @@ static OTHERS: &[Other] = &[
     (
         "read-clearances",
         READER,
-        &[("GET", "/compliance/clearances"), ("GET", "/compliance/standings/new")],
+        &[("GET", "/compliance/clearances"), ("GET", "/compliance/client-statuses/new")],
     ),
     ("read-prices", READER, &[]),
     ("read-differences", READER, &[]),
@@ -200,13 +200,11 @@ pub fn permissions() -> impl Iterator<Item = (&'static str, Permission)> {
 /// The operation of a route, whose path is written as in axum.
 pub fn of_route(method: &str, path: &str) -> Option<&'static str> {
     static INDEX: LazyLock<HashMap<(&str, &str), &str>> = LazyLock::new(|| {
-        let routes = |operation: &'static OperationRoutes| {
-            operation
-                .routes
-                .iter()
-                .map(move |(method, path)| ((*method, path.as_str()), operation.name))
-        };
-        TABLE.iter().flat_map(routes).collect()
+        let mut index = HashMap::new();
+        for OperationRoutes { name, routes, .. } in TABLE.iter() {
+            index.extend(routes.iter().map(|(method, path)| ((*method, path.as_str()), *name)));
+        }
+        index
     });
     // Axum answers HEAD by GET.
     let method = if method == "HEAD" { "GET" } else { method };

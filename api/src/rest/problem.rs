@@ -7,12 +7,13 @@ use axum::{
 };
 use serde::Serialize;
 use strongroom_domain::{Refusal, Rule};
-use utoipa::{IntoResponses, ToSchema};
+use utoipa::ToSchema;
 
 use crate::failure::Failure;
 
-#[derive(Debug)]
-pub struct Problem(pub Failure);
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct Problem(#[from] pub Failure);
 
 /// What went wrong (RFC 9457).
 #[derive(Clone, Debug, Serialize, ToSchema)]
@@ -38,96 +39,37 @@ pub struct ProblemDocument {
     pub proposal: Option<String>,
 }
 
-/// Answers that every route can give in addition to its own.
-#[derive(IntoResponses)]
-pub enum Problems {
-    /// The request is wrong. `detail` says what would be right.
-    #[response(status = 400, content_type = "application/problem+json")]
-    Malformed(#[to_schema] ProblemDocument),
-    /// The token, session or signature isn't valid.
-    #[response(status = 401, content_type = "application/problem+json")]
-    Unauthenticated(#[to_schema] ProblemDocument),
-    /// The caller may not do this.
-    #[response(status = 403, content_type = "application/problem+json")]
-    Forbidden(#[to_schema] ProblemDocument),
-    /// There is nothing with this id, or the caller may not see it.
-    #[response(status = 404, content_type = "application/problem+json")]
-    NotFound(#[to_schema] ProblemDocument),
-    /// Something else changed at the same time. Try again now.
-    #[response(status = 409, content_type = "application/problem+json")]
-    Conflict(#[to_schema] ProblemDocument),
-    /// The body is too long.
-    #[response(status = 413, content_type = "application/problem+json")]
-    TooLarge(#[to_schema] ProblemDocument),
-    /// The body isn't JSON.
-    #[response(status = 415, content_type = "application/problem+json")]
-    MediaType(#[to_schema] ProblemDocument),
-    /// A rule forbids this. `rule` says which.
-    #[response(status = 422, content_type = "application/problem+json")]
-    Refused(#[to_schema] ProblemDocument),
-    /// There were too many requests. Try again later.
-    #[response(status = 429, content_type = "application/problem+json")]
-    TooMany(#[to_schema] ProblemDocument),
-    /// The server found damaged data, and stops.
-    #[response(status = 500, content_type = "application/problem+json")]
-    Corrupt(#[to_schema] ProblemDocument),
-    /// Something that the server needs doesn't answer. Try again later.
-    #[response(status = 503, content_type = "application/problem+json")]
-    Unavailable(#[to_schema] ProblemDocument),
-}
-
-impl From<Failure> for Problem {
-    fn from(failure: Failure) -> Self {
-        Self(failure)
-    }
-}
-
 impl ProblemDocument {
-    fn new(kind: &str, title: &'static str, status: StatusCode, detail: &Failure) -> Self {
-        Self {
+    pub fn of(failure: &Failure) -> Self {
+        use StatusCode as S;
+        let new = |kind: &str, title, status: StatusCode| Self {
             kind: format!("/problems/{kind}"),
             title,
             status: status.as_u16(),
-            detail: detail.to_string(),
+            detail: failure.to_string(),
             rule: None,
             transaction: None,
             proposal: None,
-        }
-    }
-
-    fn refused(refusal: &Refusal, detail: &Failure) -> Self {
-        let forbidden = matches!(refusal.rule, Rule::RoleMissing | Rule::MakerChecker);
-        let status =
-            if forbidden { StatusCode::FORBIDDEN } else { StatusCode::UNPROCESSABLE_ENTITY };
-        let rule = refusal.rule.id();
-        Self {
-            detail: refusal.reason.clone(),
+        };
+        let by_rule = |rule: &str, status| Self {
             rule: Some(rule.to_owned()),
-            ..Self::new(&format!("refused/{rule}"), "Refused by a rule", status, detail)
-        }
-    }
-
-    fn by_rule(rule: &str, detail: &Failure) -> Self {
-        let kind = format!("refused/{rule}");
-        let refused =
-            Self::new(&kind, "Refused by a rule", StatusCode::UNPROCESSABLE_ENTITY, detail);
-        Self { rule: Some(rule.to_owned()), ..refused }
-    }
-
-    pub fn of(failure: &Failure) -> Self {
-        use StatusCode as S;
-        let new = |kind, title, status| Self::new(kind, title, status, failure);
+            ..new(&format!("refused/{rule}"), "Refused by a rule", status)
+        };
+        let refused = |refusal: &Refusal| {
+            let is_forbidden = matches!(refusal.rule, Rule::RoleMissing | Rule::MakerChecker);
+            let status = if is_forbidden { S::FORBIDDEN } else { S::UNPROCESSABLE_ENTITY };
+            Self { detail: refusal.reason.clone(), ..by_rule(refusal.rule.id(), status) }
+        };
         match failure {
-            Failure::Refused(refusal) => Self::refused(refusal, failure),
+            Failure::Refused(refusal) => refused(refusal),
             Failure::RefusedAndRecorded { refusal, transfer } => {
-                let refused = Self::refused(refusal, failure);
-                Self { transaction: Some(transfer.to_string()), ..refused }
+                Self { transaction: Some(transfer.to_string()), ..refused(refusal) }
             }
             Failure::AlreadyProposed { refusal, proposal } => {
-                Self { proposal: Some(proposal.to_string()), ..Self::refused(refusal, failure) }
+                Self { proposal: Some(proposal.to_string()), ..refused(refusal) }
             }
-            Failure::Address(_) => Self::by_rule("address-invalid", failure),
-            Failure::KeyReused => Self::by_rule("idempotency-key-reused", failure),
+            Failure::Address(_) => by_rule("address-invalid", S::UNPROCESSABLE_ENTITY),
+            Failure::KeyReused => by_rule("idempotency-key-reused", S::UNPROCESSABLE_ENTITY),
             Failure::Malformed(_) => new("malformed", "Malformed request", S::BAD_REQUEST),
             Failure::KeyMissing => {
                 new("idempotency-key-missing", "Idempotency-Key is missing", S::BAD_REQUEST)
@@ -135,7 +77,9 @@ impl ProblemDocument {
             Failure::KeyMalformed => {
                 new("idempotency-key-malformed", "Idempotency-Key is malformed", S::BAD_REQUEST)
             }
-            Failure::MediaType => new("media-type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE),
+            Failure::MediaType => {
+                new("unsupported-media-type", "Not JSON", S::UNSUPPORTED_MEDIA_TYPE)
+            }
             Failure::NotFound { .. } => new("not-found", "Not found", S::NOT_FOUND),
             Failure::Unauthenticated => {
                 new("unauthenticated", "The caller isn't known", S::UNAUTHORIZED)
@@ -147,14 +91,14 @@ impl ProblemDocument {
                 new("invitation-refused", "Invalid invitation", S::FORBIDDEN)
             }
             Failure::RequestSignature(_) => {
-                new("request-signature", "Invalid signature", S::UNAUTHORIZED)
+                new("request-signature-invalid", "Invalid signature", S::UNAUTHORIZED)
             }
             Failure::BudgetSpent { .. } => {
                 new("budget-spent", "Too much was created today", S::TOO_MANY_REQUESTS)
             }
-            Failure::TooMany => new("too-many", "Too many requests", S::TOO_MANY_REQUESTS),
+            Failure::TooMany => new("too-many-requests", "Too many requests", S::TOO_MANY_REQUESTS),
             Failure::TooLarge => new("too-large", "Body too large", S::PAYLOAD_TOO_LARGE),
-            Failure::Method => new("method", "Wrong method", S::METHOD_NOT_ALLOWED),
+            Failure::Method => new("method-not-allowed", "Wrong method", S::METHOD_NOT_ALLOWED),
             Failure::Conflict(_) => new("conflict", "Conflict: try again now", S::CONFLICT),
             Failure::Unavailable(_) => {
                 new("unavailable", "Unavailable: try again later", S::SERVICE_UNAVAILABLE)

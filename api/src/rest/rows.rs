@@ -1,17 +1,19 @@
 //! Serves the rows of [`OPERATIONS`], and describes them in the OpenAPI document. Each row is an operation of the API,
 //! with its route, its permission and its function, so a single handler can serve them all.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
+
 use axum::{
     Router,
     extract::{DefaultBodyLimit, RawPathParams, Request, State, rejection::RawPathParamsRejection},
-    http::{Method, StatusCode, header::CONTENT_TYPE},
+    http::{StatusCode, header::CONTENT_TYPE},
     routing::{MethodRouter, get, post},
 };
 use serde_json::{Map, Value, json};
 
 use super::{Problem, Shared, body};
 use crate::{
-    application::{Call, IdempotentRequest, OPERATIONS, Operation, RequestBytes},
+    application::{Call, IdempotentRequest, OPERATIONS, Operation},
     caller::Caller,
     failure::Failure,
 };
@@ -38,7 +40,7 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
             shared.application.authorisation().require(&caller, &permission)?;
         }
         let call = Call { caller, request, once, in_path };
-        let answer = operation.run(shared.application, call).await?;
+        let answer = (operation.run)(shared.application, call).await?;
         let status = StatusCode::from_u16(operation.status).unwrap_or_default();
         Ok::<_, Problem>((status, [(CONTENT_TYPE, "application/json")], answer))
     };
@@ -53,30 +55,25 @@ fn serve(operation: &'static Operation) -> MethodRouter<Shared> {
 async fn read(
     operation: &Operation,
     request: Request,
-) -> Result<(IdempotentRequest, RequestBytes), Problem> {
-    if request.method() == Method::GET || request.method() == Method::HEAD {
+) -> Result<(IdempotentRequest, Vec<u8>), Problem> {
+    if operation.method == "GET" {
         let query = request.uri().query().unwrap_or_default().as_bytes().to_vec();
         return Ok((IdempotentRequest::unrepeatable(), query));
     }
     if operation.needs_key {
-        let (once, bytes) = body::idempotent(request, &()).await?;
-        return Ok((once, bytes.to_vec()));
+        return body::idempotent(request).await;
     }
-    Ok((IdempotentRequest::unrepeatable(), body::bytes(request, &()).await?.to_vec()))
+    Ok((IdempotentRequest::unrepeatable(), body::bytes(request).await?))
 }
 
 /// Adds the rows to the OpenAPI document.
-pub(super) fn document(paths: &mut Map<String, Value>, schemas: &mut Map<String, Value>) {
+pub(super) fn describe_rows(paths: &mut Value, schemas: &mut Map<String, Value>) {
     for operation in OPERATIONS.iter() {
         let described = operation.body.iter().chain([&operation.answer]);
         for (name, schema) in described.flat_map(|described| &described.definitions) {
-            let schema = serde_json::to_value(schema).unwrap_or_default();
-            schemas.entry(name.clone()).or_insert(schema);
+            schemas.entry(name.clone()).or_insert(json!(schema));
         }
-        let methods = paths.entry(operation.path).or_insert_with(|| json!({}));
-        if let Some(methods) = methods.as_object_mut() {
-            methods.insert(operation.method.to_lowercase(), describe(operation));
-        }
+        paths[operation.path][operation.method.to_lowercase()] = describe(operation);
     }
 }
 
@@ -87,15 +84,14 @@ fn describe(operation: &Operation) -> Value {
     let tag = segments.first().copied().unwrap_or_default();
     let in_path =
         segments.iter().filter_map(|segment| segment.strip_prefix('{')?.strip_suffix('}'));
-    // Only webhooks have names instead of UUIDs.
-    let schema = if tag == "webhooks" {
-        json!({ "type": "string" })
-    } else {
-        json!({ "type": "string", "format": "uuid" })
-    };
     for name in in_path {
         let thing = tag.strip_suffix('s').unwrap_or(tag);
         let thing = if tag == "approvals" { "proposal" } else { thing };
+        // Only webhooks have names instead of UUIDs.
+        let mut schema = json!({ "type": "string" });
+        if tag != "webhooks" {
+            schema["format"] = "uuid".into();
+        }
         parameters.push(json!({
             "name": name, "in": "path", "required": true, "schema": schema,
             "description": format!("The {thing}'s id."),
@@ -115,19 +111,16 @@ fn describe(operation: &Operation) -> Value {
         "summary": operation.summary,
         "parameters": parameters,
         "responses": { operation.status.to_string(): {
-            "description": operation.outcome,
+            "description": operation.answer.description,
             "content": { "application/json": { "schema": operation.answer.schema } },
         } },
     });
-    if let Some(fields) = described.as_object_mut() {
-        if !operation.description.is_empty() {
-            fields.insert("description".to_owned(), operation.description.into());
-        }
-        if let Some(body) = &operation.body {
-            let content = json!({ "application/json": { "schema": body.schema } });
-            let body = json!({ "required": true, "content": content });
-            fields.insert("requestBody".to_owned(), body);
-        }
+    if !operation.description.is_empty() {
+        described["description"] = operation.description.into();
+    }
+    if let Some(body) = &operation.body {
+        let content = json!({ "application/json": { "schema": body.schema } });
+        described["requestBody"] = json!({ "required": true, "content": content });
     }
     described
 }

@@ -1,30 +1,50 @@
-//! Signing in and out, sessions, passkeys and recovery codes. Only the cookie contains a session's
-//! secret.
+//! Signing in and out, enrolment, sessions, passkeys and recovery codes. Only the cookie contains a session's secret.
 
 use axum::{
     Json,
-    extract::{Path, State},
+    extract::{FromRef, Path, Request, State},
     http::{StatusCode, header::SET_COOKIE},
-    response::{AppendHeaders, IntoResponse, Response},
+    response::{AppendHeaders, IntoResponse as _, Response},
 };
 use serde::{Deserialize, Serialize};
 use strongroom_secrets::SecretText;
 use utoipa::ToSchema;
-use webauthn_rs::prelude::{
-    CreationChallengeResponse, PublicKeyCredential, RegisterPublicKeyCredential,
-    RequestChallengeResponse,
-};
+use utoipa_axum::{router::OpenApiRouter, routes};
+use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
-use super::{Entrance, Problem, Problems, bytes, json};
+use super::{Entrance, Problem, json};
 use crate::{
     access::{IDLE_S, MAX_S, Session, SignedIn},
     failure::Failure,
-    sign_in::{CurrentSession, Peer, csrf_token},
+    sign_in::{CurrentSession, NewPasskeyQuestion, PasskeyQuestion, Peer, csrf_token},
 };
+
+/// Signing in and out, and a person's own sessions and passkeys.
+pub fn signing_in<S>() -> OpenApiRouter<S>
+where
+    S: Clone + Send + Sync + 'static,
+    Entrance: FromRef<S>,
+{
+    OpenApiRouter::new()
+        .routes(routes!(begin_enrolment))
+        .routes(routes!(finish_enrolment))
+        .routes(routes!(begin_passkey))
+        .routes(routes!(finish_passkey))
+        .routes(routes!(sign_in_by_invitation))
+        .routes(routes!(sign_in_by_recovery_code))
+        .routes(routes!(session, sign_out))
+        .routes(routes!(begin_step_up))
+        .routes(routes!(finish_step_up))
+        .routes(routes!(sessions, sign_out_everywhere))
+        .routes(routes!(end_session))
+        .routes(routes!(begin_new_passkey))
+        .routes(routes!(finish_new_passkey))
+        .routes(routes!(new_recovery_codes))
+}
 
 /// A browser session.
 #[derive(Serialize, ToSchema)]
-pub(super) struct SessionView {
+struct SessionView {
     /// The session's id. It isn't a secret.
     session: String,
     /// The person who signed in.
@@ -49,36 +69,14 @@ pub(super) struct SessionView {
 
 /// All sessions of a person.
 #[derive(Serialize, ToSchema)]
-pub(super) struct SessionList {
+struct SessionList {
     /// The sessions, newest first.
     items: Vec<SessionView>,
 }
 
-/// What the browser needs to ask for a passkey.
-#[derive(Serialize, ToSchema)]
-pub(super) struct PasskeyQuestion {
-    /// Send this back with the passkey, within five minutes.
-    ceremony: String,
-    /// The argument for the browser's function `navigator.credentials.get`.
-    /// WebAuthn defines its fields.
-    #[schema(value_type = Object)]
-    passkey: RequestChallengeResponse,
-}
-
-/// What the browser needs to create a passkey.
-#[derive(Serialize, ToSchema)]
-pub(super) struct NewPasskeyQuestion {
-    /// Send this back with the new passkey, within five minutes.
-    pub(super) ceremony: String,
-    /// The argument for the browser's function `navigator.credentials.create`.
-    /// WebAuthn defines its fields.
-    #[schema(value_type = Object)]
-    pub(super) passkey: CreationChallengeResponse,
-}
-
 /// New recovery codes. Nobody can see them again.
 #[derive(Serialize, ToSchema)]
-pub(super) struct RecoveryCodes {
+struct RecoveryCodes {
     /// The codes. Each works once.
     recovery_codes: Vec<String>,
 }
@@ -86,15 +84,15 @@ pub(super) struct RecoveryCodes {
 /// Who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Named {
+struct SignInName {
     /// The name with which the person signs in.
-    pub(super) name: String,
+    name: String,
 }
 
 /// The passkey of a person who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct Shown {
+struct PasskeyAnswer {
     /// `ceremony` of the answer before.
     ceremony: String,
     /// What the browser's function `navigator.credentials.get` returned.
@@ -106,19 +104,19 @@ pub(super) struct Shown {
 /// A new passkey.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct NewPasskey {
+struct NewPasskey {
     /// `ceremony` of the answer before.
-    pub(super) ceremony: String,
+    ceremony: String,
     /// What the browser's function `navigator.credentials.create` returned.
     /// WebAuthn defines its fields.
     #[schema(value_type = Object)]
-    pub(super) credential: RegisterPublicKeyCredential,
+    credential: RegisterPublicKeyCredential,
 }
 
 /// An invited person.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ByInvitation {
+struct InvitationSignIn {
     /// The secret text of the invitation.
     invitation: String,
 }
@@ -126,7 +124,7 @@ pub(super) struct ByInvitation {
 /// The recovery code of a person who signs in.
 #[derive(Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
-pub(super) struct ByRecoveryCode {
+struct RecoveryCodeSignIn {
     /// The name with which the person signs in.
     name: String,
     /// One of the person's recovery codes.
@@ -134,10 +132,10 @@ pub(super) struct ByRecoveryCode {
 }
 
 impl SessionView {
-    pub(super) fn of(session: &Session, csrf: Option<String>) -> Self {
+    fn of(session: &Session, csrf: Option<String>) -> Self {
         let idle = session.seen_at.plus_seconds(IDLE_S);
         Self {
-            session: session.id.to_string(),
+            session: session.id.clone(),
             person: session.person.to_string(),
             method: session.method.name(),
             csrf,
@@ -149,16 +147,21 @@ impl SessionView {
         }
     }
 
-    pub(super) fn fresh(signed_in: &SignedIn) -> Self {
+    fn fresh(signed_in: &SignedIn) -> Self {
         Self::of(&signed_in.session, Some(csrf_token(&signed_in.secret)))
     }
 }
 
 impl Entrance {
     /// Returns an answer that sets the session's cookie.
-    pub(super) fn with_cookie(&self, signed_in: &SignedIn, body: impl Serialize) -> Response {
+    fn with_cookie(&self, signed_in: &SignedIn, body: impl Serialize) -> Response {
         let cookie = self.sign_in.site().cookie(Some(signed_in));
         (AppendHeaders([(SET_COOKIE, cookie)]), Json(body)).into_response()
+    }
+
+    /// Answers with the new session, and sets its cookie.
+    fn welcome(&self, signed_in: &SignedIn) -> Response {
+        self.with_cookie(signed_in, SessionView::fresh(signed_in))
     }
 
     fn without_cookie(&self) -> Response {
@@ -169,14 +172,14 @@ impl Entrance {
     /// Reads a request of somebody who isn't signed in. It can't come from another site, which could sign
     /// a person in as somebody else. It counts as a failure before anybody knows whether it is one, so that guessing is
     /// limited.
-    pub(super) async fn stranger<T: serde::de::DeserializeOwned>(
+    async fn stranger<T: serde::de::DeserializeOwned>(
         &self,
         from: Peer,
-        request: axum::extract::Request,
+        request: Request,
     ) -> Result<T, Problem> {
         self.sign_in.site().require_not_foreign(request.headers())?;
         self.rates.failed(from.0)?;
-        json(&bytes(request, &()).await?)
+        json(request).await
     }
 }
 
@@ -184,76 +187,72 @@ impl Entrance {
 ///
 /// The answer doesn't say whether anybody has this name.
 #[utoipa::path(post, path = "/api/v1/sign-in/passkey", tag = "sign-in", security(()),
-    request_body = Named,
-    responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion), Problems))]
-pub(super) async fn begin_passkey(
+    request_body = SignInName,
+    responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
+async fn begin_passkey(
     State(entrance): State<Entrance>,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
-    let Named { name } = entrance.stranger(from, request).await?;
-    let (ceremony, passkey) = entrance.sign_in.begin_passkey(&name).await?;
-    Ok(Json(PasskeyQuestion { ceremony, passkey }))
+    let SignInName { name } = entrance.stranger(from, request).await?;
+    Ok(Json(entrance.sign_in.begin_passkey(&name).await?))
 }
 
 /// Signs in with a passkey.
 #[utoipa::path(post, path = "/api/v1/sign-in/passkey/finish", tag = "sign-in", security(()),
-    request_body = Shown,
-    responses((status = 200, description = "The new session.", body = SessionView), Problems))]
-pub(super) async fn finish_passkey(
+    request_body = PasskeyAnswer,
+    responses((status = 200, description = "The new session.", body = SessionView)))]
+async fn finish_passkey(
     State(entrance): State<Entrance>,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let Shown { ceremony, credential } = entrance.stranger(from, request).await?;
-    let signed_in = entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?;
-    Ok(entrance.with_cookie(&signed_in, SessionView::fresh(&signed_in)))
+    let PasskeyAnswer { ceremony, credential } = entrance.stranger(from, request).await?;
+    Ok(entrance.welcome(&entrance.sign_in.finish_passkey(&ceremony, &credential, from.0).await?))
 }
 
 /// Signs in with an invitation.
 ///
 /// It works until it has enrolled a passkey. Such a session can create that passkey, and otherwise only read.
 #[utoipa::path(post, path = "/api/v1/sign-in/invitation", tag = "sign-in", security(()),
-    request_body = ByInvitation,
-    responses((status = 200, description = "The new session.", body = SessionView), Problems))]
-pub(super) async fn sign_in_by_invitation(
+    request_body = InvitationSignIn,
+    responses((status = 200, description = "The new session.", body = SessionView)))]
+async fn sign_in_by_invitation(
     State(entrance): State<Entrance>,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let ByInvitation { invitation } = entrance.stranger(from, request).await?;
+    let InvitationSignIn { invitation } = entrance.stranger(from, request).await?;
     let invitation = SecretText::new(invitation);
-    let signed_in = entrance.sign_in.by_invitation(invitation.expose(), from.0).await?;
-    Ok(entrance.with_cookie(&signed_in, SessionView::fresh(&signed_in)))
+    Ok(entrance.welcome(&entrance.sign_in.by_invitation(invitation.expose(), from.0).await?))
 }
 
 /// Signs in with a recovery code.
 ///
 /// Such a session can create a new passkey, and otherwise only read.
 #[utoipa::path(post, path = "/api/v1/sign-in/recovery-code", tag = "sign-in", security(()),
-    request_body = ByRecoveryCode,
-    responses((status = 200, description = "The new session.", body = SessionView), Problems))]
-pub(super) async fn sign_in_by_recovery_code(
+    request_body = RecoveryCodeSignIn,
+    responses((status = 200, description = "The new session.", body = SessionView)))]
+async fn sign_in_by_recovery_code(
     State(entrance): State<Entrance>,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let ByRecoveryCode { name, recovery_code } = entrance.stranger(from, request).await?;
-    let signed_in = entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?;
-    Ok(entrance.with_cookie(&signed_in, SessionView::fresh(&signed_in)))
+    let RecoveryCodeSignIn { name, recovery_code } = entrance.stranger(from, request).await?;
+    Ok(entrance.welcome(&entrance.sign_in.by_recovery_code(&name, &recovery_code, from.0).await?))
 }
 
 /// Returns the caller's session.
 #[utoipa::path(get, path = "/api/v1/session", tag = "sign-in",
-    responses((status = 200, description = "The session.", body = SessionView), Problems))]
-pub(super) async fn session(current: CurrentSession) -> Json<SessionView> {
+    responses((status = 200, description = "The session.", body = SessionView)))]
+async fn session(current: CurrentSession) -> Json<SessionView> {
     Json(SessionView::of(&current.session, Some(csrf_token(&current.secret))))
 }
 
 /// Signs out.
 #[utoipa::path(delete, path = "/api/v1/session", tag = "sign-in",
-    responses((status = 204, description = "The session has ended."), Problems))]
-pub(super) async fn sign_out(
+    responses((status = 204, description = "The session has ended.")))]
+async fn sign_out(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
@@ -266,36 +265,33 @@ pub(super) async fn sign_out(
 ///
 /// Important requests need this if the last proof is more than five minutes old.
 #[utoipa::path(post, path = "/api/v1/session/step-up", tag = "sign-in",
-    responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion), Problems))]
-pub(super) async fn begin_step_up(
+    responses((status = 200, description = "What the browser needs.", body = PasskeyQuestion)))]
+async fn begin_step_up(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Json<PasskeyQuestion>, Problem> {
-    let (ceremony, passkey) = entrance.sign_in.begin_step_up(&current).await?;
-    Ok(Json(PasskeyQuestion { ceremony, passkey }))
+    Ok(Json(entrance.sign_in.begin_step_up(&current).await?))
 }
 
 /// Proves again who the caller is.
 #[utoipa::path(post, path = "/api/v1/session/step-up/finish", tag = "sign-in",
-    request_body = Shown,
-    responses((status = 200, description = "The session, with a new cookie.", body = SessionView),
-        Problems))]
-pub(super) async fn finish_step_up(
+    request_body = PasskeyAnswer,
+    responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
+async fn finish_step_up(
     State(entrance): State<Entrance>,
     current: CurrentSession,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let Shown { ceremony, credential } = json(&bytes(request, &()).await?)?;
+    let PasskeyAnswer { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    let signed_in = sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?;
-    Ok(entrance.with_cookie(&signed_in, SessionView::fresh(&signed_in)))
+    Ok(entrance.welcome(&sign_in.finish_step_up(&current, &ceremony, &credential, from.0).await?))
 }
 
 /// Returns all sessions of the caller.
 #[utoipa::path(get, path = "/api/v1/sessions", tag = "sign-in",
-    responses((status = 200, description = "The sessions.", body = SessionList), Problems))]
-pub(super) async fn sessions(
+    responses((status = 200, description = "The sessions.", body = SessionList)))]
+async fn sessions(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Json<SessionList>, Problem> {
@@ -306,8 +302,8 @@ pub(super) async fn sessions(
 
 /// Ends all sessions of the caller.
 #[utoipa::path(delete, path = "/api/v1/sessions", tag = "sign-in",
-    responses((status = 204, description = "All sessions have ended."), Problems))]
-pub(super) async fn sign_out_everywhere(
+    responses((status = 204, description = "All sessions have ended.")))]
+async fn sign_out_everywhere(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Response, Problem> {
@@ -320,14 +316,14 @@ pub(super) async fn sign_out_everywhere(
 /// Ends one session of the caller.
 #[utoipa::path(delete, path = "/api/v1/sessions/{id}", tag = "sign-in",
     params(("id" = String, Path, description = "The session's id.")),
-    responses((status = 204, description = "The session has ended."), Problems))]
-pub(super) async fn end_session(
+    responses((status = 204, description = "The session has ended.")))]
+async fn end_session(
     State(entrance): State<Entrance>,
     current: CurrentSession,
     Path(id): Path<String>,
 ) -> Result<StatusCode, Problem> {
     let person = current.session.person;
-    let ended = entrance.sign_in.end_sessions(person, |session| session.id.as_str() == id).await?;
+    let ended = entrance.sign_in.end_sessions(person, |session| session.id == id).await?;
     if ended > 0 {
         return Ok(StatusCode::NO_CONTENT);
     }
@@ -336,39 +332,76 @@ pub(super) async fn end_session(
 
 /// Begins to create another passkey for the caller.
 #[utoipa::path(post, path = "/api/v1/passkeys", tag = "sign-in",
-    responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion),
-        Problems))]
-pub(super) async fn begin_new_passkey(
+    responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
+async fn begin_new_passkey(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Json<NewPasskeyQuestion>, Problem> {
-    let (ceremony, passkey) = entrance.sign_in.begin_adding_passkey(&current).await?;
-    Ok(Json(NewPasskeyQuestion { ceremony, passkey }))
+    Ok(Json(entrance.sign_in.begin_adding_passkey(&current).await?))
 }
 
 /// Adds another passkey for the caller, who can sign in with it from now on.
 #[utoipa::path(post, path = "/api/v1/passkeys/finish", tag = "sign-in", request_body = NewPasskey,
-    responses((status = 200, description = "The session, with a new cookie.", body = SessionView),
-        Problems))]
-pub(super) async fn finish_new_passkey(
+    responses((status = 200, description = "The session, with a new cookie.", body = SessionView)))]
+async fn finish_new_passkey(
     State(entrance): State<Entrance>,
     current: CurrentSession,
     from: Peer,
-    request: axum::extract::Request,
+    request: Request,
 ) -> Result<Response, Problem> {
-    let NewPasskey { ceremony, credential } = json(&bytes(request, &()).await?)?;
+    let NewPasskey { ceremony, credential } = json(request).await?;
     let sign_in = &entrance.sign_in;
-    let signed_in = sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?;
-    Ok(entrance.with_cookie(&signed_in, SessionView::fresh(&signed_in)))
+    Ok(entrance
+        .welcome(&sign_in.finish_adding_passkey(&current, &ceremony, &credential, from.0).await?))
 }
 
 /// Creates ten recovery codes for the caller, and deletes the old ones.
 #[utoipa::path(post, path = "/api/v1/recovery-codes", tag = "sign-in",
-    responses((status = 200, description = "The codes.", body = RecoveryCodes), Problems))]
-pub(super) async fn new_recovery_codes(
+    responses((status = 200, description = "The codes.", body = RecoveryCodes)))]
+async fn new_recovery_codes(
     State(entrance): State<Entrance>,
     current: CurrentSession,
 ) -> Result<Json<RecoveryCodes>, Problem> {
     let recovery_codes = entrance.sign_in.new_recovery_codes(&current).await?;
     Ok(Json(RecoveryCodes { recovery_codes }))
+}
+
+/// The new session, and the person's recovery codes.
+#[derive(Serialize, ToSchema)]
+struct EnrolledSession {
+    #[serde(flatten)]
+    session: SessionView,
+    /// With these codes, the person can sign in if they lose their passkey. Each works once.
+    recovery_codes: Vec<String>,
+}
+
+/// Begins to create the first passkey of a person who signed in with an invitation.
+#[utoipa::path(post, path = "/api/v1/enrolment", tag = "sign-in", request_body = SignInName,
+    responses((status = 200, description = "What the browser needs.", body = NewPasskeyQuestion)))]
+async fn begin_enrolment(
+    State(entrance): State<Entrance>,
+    current: CurrentSession,
+    request: Request,
+) -> Result<Json<NewPasskeyQuestion>, Problem> {
+    let SignInName { name } = json(request).await?;
+    Ok(Json(entrance.sign_in.begin_enrolment(&current, &name).await?))
+}
+
+/// Saves the first passkey of an invited person.
+///
+/// The invitation never works again. The person's old sessions, API tokens and passkeys stop working.
+#[utoipa::path(post, path = "/api/v1/enrolment/finish", tag = "sign-in", request_body = NewPasskey,
+    responses((status = 200, description = "The new session.", body = EnrolledSession)))]
+async fn finish_enrolment(
+    State(entrance): State<Entrance>,
+    current: CurrentSession,
+    from: Peer,
+    request: Request,
+) -> Result<Response, Problem> {
+    let NewPasskey { ceremony, credential } = json(request).await?;
+    let sign_in = &entrance.sign_in;
+    let enrolled = sign_in.finish_enrolment(&current, &ceremony, &credential, from.0).await?;
+    let session = SessionView::fresh(&enrolled.signed_in);
+    let welcome = EnrolledSession { session, recovery_codes: enrolled.recovery_codes };
+    Ok(entrance.with_cookie(&enrolled.signed_in, welcome))
 }

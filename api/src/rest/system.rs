@@ -1,14 +1,17 @@
-//! Health, for people who run the system, and what every answer needs.
+//! Health and controls, for people who run or audit the system, and what every answer needs.
 
 use axum::{
     Json,
     extract::{Path, Request, State},
-    http::{HeaderMap, HeaderValue, StatusCode, header},
+    http::{
+        HeaderMap, HeaderValue, StatusCode,
+        header::{self, CONTENT_TYPE},
+    },
     middleware::Next,
-    response::Response,
+    response::{IntoResponse, Response},
 };
 
-use super::{Problem, ProblemDocument, Problems, Shared};
+use super::{Problem, Shared};
 use crate::{
     application::{Application, views},
     failure::Failure,
@@ -27,10 +30,8 @@ pub async fn healthz() -> &'static str {
 /// returns 503 too, except for `/healthz`.
 ///
 /// The answer also says if there is no new checkpoint. Then signers sign nothing, but all else works.
-#[utoipa::path(get, path = "/readyz", tag = "system", security(()), responses(
-    (status = 200, description = "It can.", body = String),
-    (status = 503, description = "It can't. `detail` says why.", body = ProblemDocument,
-     content_type = "application/problem+json")))]
+#[utoipa::path(get, path = "/readyz", tag = "system", security(()),
+    responses((status = 200, description = "It can.", body = String)))]
 pub async fn readyz(State(application): State<Application>) -> Result<String, Problem> {
     Ok(application.ready().await?)
 }
@@ -76,11 +77,25 @@ pub fn protect(headers: &mut HeaderMap) {
     params(("id" = String, Path, description = "The webhook's id."),
         ("message" = String, Path, description = "The message's id.")),
     responses((status = 202, description = "The message waits to be sent.",
-        body = views::WebhookMessage), Problems))]
+        body = views::WebhookMessage)))]
 pub(super) async fn resend_webhook_message(
     State(application): State<Application>,
     Path((webhook, message)): Path<(String, String)>,
 ) -> Result<(StatusCode, Json<views::WebhookMessage>), Problem> {
     let waits = application.resend_webhook_message(&webhook, &message)?;
     Ok((StatusCode::ACCEPTED, Json(waits)))
+}
+
+/// Returns what the controls have found since the beginning of the quarter.
+///
+/// This is the same file as `report.json` of `strongroom report export`, which can also be about other periods. The
+/// server checks the controls in the background, so the newest entries can be missing: `log` says which it contains.
+#[utoipa::path(get, path = "/api/v1/controls", tag = "controls",
+    responses((status = 200, description = "The report.", body = Object)))]
+pub(super) async fn controls(
+    State(application): State<Application>,
+) -> Result<impl IntoResponse, Problem> {
+    let report = application.controls()?.json();
+    let report = report.map_err(|error| Failure::Unavailable(error.to_string()))?;
+    Ok(([(CONTENT_TYPE, "application/json")], report))
 }

@@ -4,6 +4,7 @@
 use std::{net::IpAddr, sync::Arc};
 
 use axum::http::{HeaderMap, request};
+use ed25519_dalek::VerifyingKey;
 
 use super::{
     CurrentSession, SignIn,
@@ -50,7 +51,7 @@ impl SignIn {
             tracing::warn!(%token, %from, "refused a token, because it can't be used from this address");
             return Err(Failure::Unauthenticated);
         }
-        let roles = self.charter().roles(grant.person).ok_or(Failure::Unauthenticated)?;
+        let roles = self.charter.roles(grant.person).ok_or(Failure::Unauthenticated)?;
         let roles = grant.roles.intersection(&roles).copied().collect();
         let via = Credential::Token(token);
         let clients = grant.bounds.clients;
@@ -72,9 +73,9 @@ impl SignIn {
         let now = self.now();
         let session = self.people.session(person, &secret, now).await?;
         let Some(mut session) = session else { return Ok(None) };
-        let Some(roles) = self.charter().roles(session.person) else { return Ok(None) };
+        let Some(roles) = self.charter.roles(session.person) else { return Ok(None) };
         let invitation = session.invitation.filter(|_| session.method == Method::Invitation);
-        if invitation.is_some_and(|hash| self.charter().invited(&hash) != Some(session.person)) {
+        if invitation.is_some_and(|hash| self.charter.invited(&hash) != Some(session.person)) {
             // A quorum has replaced the invitation, because it was lost or stolen.
             return Ok(None);
         }
@@ -98,10 +99,10 @@ impl SignIn {
             tracing::warn!(machine = %claimed.machine, %from, reason, "refused a signed request");
             Failure::RequestSignature(MACHINE_REFUSED)
         };
-        let machine = self
-            .charter()
-            .machine(claimed.machine)
-            .ok_or_else(|| refused("the charter has no such machine"))?;
+        let machine = self.charter.machine(claimed.machine);
+        let machine = machine.ok_or_else(|| refused("the charter has no such machine"))?;
+        let key = VerifyingKey::try_from(machine.key.0.as_slice());
+        let key = key.map_err(|_| refused("the machine's key can't be read"))?;
         let parts = SignableRequest {
             method: &request.method,
             scheme: self.site().scheme(),
@@ -109,7 +110,7 @@ impl SignIn {
             uri: &request.uri,
             headers: &request.headers,
         };
-        claimed.verify(&machine.key, &parts).map_err(|reason| {
+        claimed.verify(&key, &parts).map_err(|reason| {
             if reason == MACHINE_REFUSED {
                 refused("the signature is wrong")
             } else {
@@ -119,7 +120,8 @@ impl SignIn {
         if now >= machine.expires_at {
             return Err(refused("the machine's key has expired"));
         }
-        if !allows(&machine.networks, from) {
+        let ranges: Result<Vec<_>, _> = machine.networks.iter().map(|text| text.parse()).collect();
+        if !ranges.is_ok_and(|ranges| allows(&ranges, from)) {
             return Err(refused("the machine may not use this address"));
         }
         // The signature is right, so the machine can learn more than strangers.
@@ -133,7 +135,8 @@ impl SignIn {
         if !self.nonces.take(claimed.machine, claimed.nonce, claimed.expires, now) {
             return Err(Failure::RequestSignature("this nonce was used before: choose a new one"));
         }
-        let via = Credential::Machine { scopes: machine.scopes };
+        let scopes = machine.scopes.iter().map(ToString::to_string).collect();
+        let via = Credential::Machine { scopes };
         Ok(Caller { person: claimed.machine, roles: machine.roles, clients: None, via, at: now })
     }
 }

@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use ed25519_dalek::VerifyingKey;
-use ipnet::IpNet;
-use strongroom_domain::{Digest, PersonId, State, Timestamp, charter::Role};
+use strongroom_domain::{
+    Digest, PersonId, State,
+    charter::{Machine, Role},
+};
 
 /// Calls a function once, with the newest state of the log. It returns nothing, because a trait object can't be
 /// generic: [`CharterFacts::read`] gets the result from the function.
@@ -13,17 +14,6 @@ type ReadState = dyn Fn(&mut dyn FnMut(&State)) + Send + Sync;
 
 #[derive(Clone)]
 pub struct CharterFacts(Arc<ReadState>);
-
-pub struct MachineFacts {
-    /// The key with which the machine signs requests.
-    pub key: VerifyingKey,
-    pub roles: BTreeSet<Role>,
-    /// Empty: all that its roles allow.
-    pub scopes: BTreeSet<String>,
-    /// The ranges of IP addresses from which it can send requests. Empty: all.
-    pub networks: Vec<IpNet>,
-    pub expires_at: Timestamp,
-}
 
 impl CharterFacts {
     pub fn new(read_state: impl Fn(&mut dyn FnMut(&State)) + Send + Sync + 'static) -> Self {
@@ -70,19 +60,7 @@ impl CharterFacts {
     }
 
     /// `None`: the charter doesn't contain this machine.
-    pub fn machine(&self, id: PersonId) -> Option<MachineFacts> {
-        self.read(|state| {
-            let machine = state.charter.in_force().ok()?.machines.get(&id)?;
-            // The charter was checked when it was recorded, so both can be read.
-            let key = machine.key.0.as_slice().try_into().ok()?;
-            let ip_ranges = machine.networks.iter().map(|range| range.parse().ok());
-            Some(MachineFacts {
-                key: VerifyingKey::from_bytes(key).ok()?,
-                roles: machine.roles.clone(),
-                scopes: machine.scopes.iter().map(ToString::to_string).collect(),
-                networks: ip_ranges.collect::<Option<_>>()?,
-                expires_at: machine.expires_at,
-            })
-        })
+    pub fn machine(&self, id: PersonId) -> Option<Machine> {
+        self.read(|state| state.charter.in_force().ok()?.machines.get(&id).cloned())
     }
 }

@@ -5,13 +5,13 @@ use std::net::IpAddr;
 
 use strongroom_domain::{Digest, PersonId, Timestamp};
 use strongroom_store::Change;
-use webauthn_rs::prelude::{CreationChallengeResponse, RegisterPublicKeyCredential};
+use webauthn_rs::prelude::RegisterPublicKeyCredential;
 
 use super::{
-    CharterFacts, CurrentSession, SignIn,
+    CharterFacts, CurrentSession, NewPasskeyQuestion, SignIn,
     ceremony::{Ceremony, Invited},
     entry::normalized_name,
-    recovery_code::RecoveryCode,
+    recovery_code,
 };
 use crate::{
     access::{Account, Credentials, Invitation, Method, People, SignedIn},
@@ -53,22 +53,20 @@ impl SignIn {
         Ok(signed_in)
     }
 
-    /// Returns the ceremony's text, and the argument for the browser.
+    /// Asks the browser to create the invited person's passkey.
     pub async fn begin_enrolment(
         &self,
         current: &CurrentSession,
         name: &str,
-    ) -> Result<(String, CreationChallengeResponse), Failure> {
+    ) -> Result<NewPasskeyQuestion, Failure> {
         let invitation = current.session.invitation.ok_or(Failure::InvitationRefused)?;
         let person = self.invited(&invitation)?;
         let name = normalized_name(name);
         require_name(&name)?;
         // Only the passkey claims it, but the person should learn now if somebody else has it.
         self.claim_name(person, &name).await?;
-        let (request, state) = self.site().begin_registration(person, &name, &[])?;
-        let invited = Invited { invitation, person, name };
-        let ceremony = self.ceremonies.begin(Ceremony::Enrol { invited, state }, self.now())?;
-        Ok((ceremony, request))
+        let invited = Invited { invitation, person, name: name.clone() };
+        self.begin_registration(person, &name, &[], |state| Ceremony::Enrol { invited, state })
     }
 
     /// Creates the account with its first passkey, and signs the person in anew. The invitation never works again.
@@ -79,7 +77,7 @@ impl SignIn {
         credential: &RegisterPublicKeyCredential,
         from: IpAddr,
     ) -> Result<Enrolled, Failure> {
-        let open = self.ceremonies.read(ceremony, self.now()).ok_or(Failure::InvitationRefused)?;
+        let open = self.open_ceremony(ceremony).ok_or(Failure::InvitationRefused)?;
         let Ceremony::Enrol { invited, state } = open.ceremony else {
             return Err(Failure::InvitationRefused);
         };
@@ -88,13 +86,12 @@ impl SignIn {
         if current.session.invitation != Some(invited.invitation) || person != invited.person {
             return Err(Failure::InvitationRefused);
         }
-        let passkey = self.site().finish_registration(credential, &state)?;
-        let codes = RecoveryCode::ten(person);
-        let hashes = codes.iter().map(|code| code.hash).collect();
+        let passkey = self.finish_registration(credential, &state)?;
+        let (recovery_codes, hashes) = recovery_code::generate_ten(person);
         let account = Account::new(invited.name.clone(), passkey, hashes);
         let signed_in = self.enrol(&invited, &account, from).await?;
         tracing::info!(%person, %from, "an invited person created their passkey");
-        Ok(Enrolled { signed_in, recovery_codes: RecoveryCode::texts(&codes) })
+        Ok(Enrolled { signed_in, recovery_codes })
     }
 
     /// Replaces the person's account, and ends everything that was begun with the old one, because a new invitation
@@ -108,7 +105,7 @@ impl SignIn {
         let person = invited.person;
         let now = self.now();
         loop {
-            let loaded = self.people.read(person).await?;
+            let loaded = self.people.0.get::<Credentials>(&People::key(person)).await?;
             let mut credentials =
                 loaded.as_ref().map(|loaded| loaded.value.clone()).unwrap_or_default();
             require_unused(&credentials, &invited.invitation)?;
@@ -123,7 +120,11 @@ impl SignIn {
             }
             credentials.end_sessions(|_| true);
             let signed_in = credentials.begin_session(person, Method::Passkey, None, from, now);
-            changes.push(self.people.put(person, loaded.as_ref(), &credentials)?);
+            changes.push(self.people.0.store(
+                &People::key(person),
+                loaded.as_ref(),
+                &credentials,
+            )?);
             // All or nothing: if another request was faster, everything is decided anew.
             if self.people.0.write(changes).await? {
                 return Ok(signed_in);
@@ -150,7 +151,7 @@ impl SignIn {
     }
 
     fn invited(&self, invitation: &Digest) -> Result<PersonId, Failure> {
-        self.charter().invited(invitation).ok_or(Failure::InvitationRefused)
+        self.charter.invited(invitation).ok_or(Failure::InvitationRefused)
     }
 }
 

@@ -4,11 +4,11 @@
 use std::net::IpAddr;
 
 use strongroom_domain::PersonId;
-use webauthn_rs::prelude::{PublicKeyCredential, RequestChallengeResponse};
+use webauthn_rs::prelude::PublicKeyCredential;
 
-use super::{SignIn, ceremony::Ceremony, recovery_code};
+use super::{PasskeyQuestion, SignIn, recovery_code};
 use crate::{
-    access::{Account, Credentials, Method, SignedIn},
+    access::{Credentials, Method, SignedIn},
     failure::Failure,
 };
 
@@ -17,20 +17,14 @@ pub(super) fn normalized_name(typed: &str) -> String {
 }
 
 impl SignIn {
-    /// Returns a ceremony's text, and the argument for the browser.
-    pub async fn begin_passkey(
-        &self,
-        name: &str,
-    ) -> Result<(String, RequestChallengeResponse), Failure> {
+    /// Asks the browser for one of the name's passkeys.
+    pub async fn begin_passkey(&self, name: &str) -> Result<PasskeyQuestion, Failure> {
         let name = normalized_name(name);
         let person = self.person_named(&name).await?;
-        let account = self.account_named(person, &name).await?;
+        let account = self.people.get(person).await?.account.filter(|account| account.name == name);
         // Invented for every name, so that names without a passkey take the same time.
         let made_up = self.made_up_passkeys(&name)?;
-        let passkeys = account.map_or(made_up, |account| account.passkeys());
-        let (request, state) = self.site().begin_authentication(&passkeys)?;
-        let ceremony = self.ceremonies.begin(Ceremony::Prove { person, state }, self.now())?;
-        Ok((ceremony, request))
+        self.begin_authentication(person, &account.map_or(made_up, |account| account.passkeys()))
     }
 
     pub async fn finish_passkey(
@@ -65,7 +59,7 @@ impl SignIn {
             let is_right = account
                 .zip(hash)
                 .is_some_and(|(account, hash)| account.recovery_codes.remove(&hash));
-            if !is_right || self.charter().roles(person).is_none() {
+            if !is_right || self.charter.roles(person).is_none() {
                 return Err(Failure::SignInRefused);
             }
             Ok(credentials.begin_session(person, Method::RecoveryCode, None, from, now))
@@ -86,15 +80,6 @@ impl SignIn {
     async fn person_named(&self, name: &str) -> Result<PersonId, Failure> {
         let owner = self.people.0.get::<PersonId>(&self.name_key(name)?).await?;
         Ok(owner.map_or(NOBODY, |owner| owner.value))
-    }
-
-    async fn account_named(
-        &self,
-        person: PersonId,
-        name: &str,
-    ) -> Result<Option<Account>, Failure> {
-        let account = self.people.get(person).await?.account;
-        Ok(account.filter(|account| account.name == name))
     }
 
     /// The key of the value that says whose sign-in name this is. Whoever reads the database learns no names.

@@ -14,6 +14,7 @@ mod site;
 mod step_up;
 
 pub use callers::PresentedToken;
+pub use ceremony::{NewPasskeyQuestion, PasskeyQuestion};
 pub use charter_facts::CharterFacts;
 pub use enrolment::Enrolled;
 pub use passkey::CopiedPasskeys;
@@ -28,7 +29,6 @@ use sha2::Sha256;
 use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
 
-use self::ceremony::Ceremonies;
 use crate::{
     access::{Nonces, People, Program, SecretId, Session, Tokens},
     caller::STEP_UP_S,
@@ -73,7 +73,8 @@ pub struct SignIn {
     names_secret: Arc<Secret>,
     /// The public key of invented passkeys.
     nobodys_key: serde_json::Value,
-    ceremonies: Arc<Ceremonies>,
+    /// Encrypts the ceremonies that browsers keep.
+    sealer: Arc<Sealer>,
     proxies: Vec<IpNet>,
     clock: Clock,
 }
@@ -115,7 +116,7 @@ impl SignIn {
             people,
             tokens: Tokens(state),
             nobodys_key: passkey::nobodys_key(),
-            ceremonies: Arc::new(Ceremonies(sealer)),
+            sealer,
             proxies,
             clock,
         })
@@ -155,10 +156,6 @@ impl SignIn {
 
     pub fn now(&self) -> Timestamp {
         (self.clock)()
-    }
-
-    fn charter(&self) -> &CharterFacts {
-        &self.charter
     }
 
     /// Derives a value from a name that only the log's servers can compute.

@@ -9,17 +9,15 @@ use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use p256::ecdsa::SigningKey;
 use rand::rngs::OsRng;
 use serde_json::{Value, json};
-use strongroom_commands::worker::{Job, Next, StepError, Wait, Wakeup};
+use strongroom_commands::worker::{Job, Next, StepError, Wait};
 use strongroom_domain::{PersonId, charter::Role};
 use webauthn_rs::prelude::{
-    CreationChallengeResponse, Passkey, PasskeyAuthentication, PasskeyRegistration,
-    PublicKeyCredential, RegisterPublicKeyCredential, RequestChallengeResponse, WebauthnError,
+    Passkey, PasskeyRegistration, PublicKeyCredential, RegisterPublicKeyCredential, WebauthnError,
 };
 
 use super::{
-    SignIn,
+    NewPasskeyQuestion, PasskeyQuestion, SignIn,
     ceremony::{Ceremony, OpenCeremony},
-    site::Site,
 };
 use crate::{
     access::{Credentials, OwnPasskey},
@@ -31,18 +29,20 @@ const TIMEOUT_MS: u32 = 300_000;
 /// In bytes. Phones, computers and security keys make ids of these lengths.
 const ID_LENGTHS: [usize; 5] = [16, 20, 32, 48, 64];
 
-impl Site {
+impl SignIn {
+    /// Asks the browser to create a passkey. `ceremony` says what happens with it.
     pub(super) fn begin_registration(
         &self,
         person: PersonId,
         name: &str,
         existing: &[Passkey],
-    ) -> Result<(CreationChallengeResponse, Box<PasskeyRegistration>), Failure> {
+        ceremony: impl FnOnce(PasskeyRegistration) -> Ceremony,
+    ) -> Result<NewPasskeyQuestion, Failure> {
         let existing = existing.iter().map(|passkey| passkey.cred_id().clone()).collect();
         let begun =
-            self.webauthn().start_passkey_registration(person.0, name, name, Some(existing));
-        let (request, state) = begun.map_err(|error| unavailable(&error))?;
-        Ok((request, Box::new(state)))
+            self.site.webauthn.start_passkey_registration(person.0, name, name, Some(existing));
+        let (passkey, state) = begun.map_err(|error| unavailable(&error))?;
+        Ok(NewPasskeyQuestion { ceremony: self.begin_ceremony(ceremony(state))?, passkey })
     }
 
     pub(super) fn finish_registration(
@@ -50,7 +50,7 @@ impl Site {
         credential: &RegisterPublicKeyCredential,
         state: &PasskeyRegistration,
     ) -> Result<Passkey, Failure> {
-        self.webauthn().finish_passkey_registration(credential, state).map_err(|error| {
+        self.site.webauthn.finish_passkey_registration(credential, state).map_err(|error| {
             tracing::info!(%error, "a passkey could not be created");
             Failure::SignInRefused
         })
@@ -58,20 +58,20 @@ impl Site {
 
     pub(super) fn begin_authentication(
         &self,
+        person: PersonId,
         passkeys: &[Passkey],
-    ) -> Result<(RequestChallengeResponse, Box<PasskeyAuthentication>), Failure> {
-        let begun = self.webauthn().start_passkey_authentication(passkeys);
+    ) -> Result<PasskeyQuestion, Failure> {
+        let begun = self.site.webauthn.start_passkey_authentication(passkeys);
         let (mut request, state) = begun.map_err(|error| unavailable(&error))?;
         request.public_key.timeout = Some(TIMEOUT_MS);
         for allowed in &mut request.public_key.allow_credentials {
             // Invented passkeys have none.
             allowed.transports = None;
         }
-        Ok((request, Box::new(state)))
+        let ceremony = self.begin_ceremony(Ceremony::Prove { person, state })?;
+        Ok(PasskeyQuestion { ceremony, passkey: request })
     }
-}
 
-impl SignIn {
     /// Invents passkeys for a name that has none. They are the same each time, and look like real ones.
     /// Half of all names seem to have one, a quarter two.
     pub(super) fn made_up_passkeys(&self, name: &str) -> Result<Vec<Passkey>, Failure> {
@@ -98,15 +98,12 @@ impl SignIn {
     ) -> Result<T, Failure> {
         let now = self.now();
         let Some(OpenCeremony { id, until, ceremony: Ceremony::Prove { person, state } }) =
-            self.ceremonies.read(ceremony, now)
+            self.open_ceremony(ceremony)
         else {
             return Err(Failure::SignInRefused);
         };
-        let authentication = match self
-            .site()
-            .webauthn()
-            .finish_passkey_authentication(credential, &state)
-        {
+        let verified = self.site.webauthn.finish_passkey_authentication(credential, &state);
+        let authentication = match verified {
             Ok(authentication) => authentication,
             Err(WebauthnError::CredentialPossibleCompromise) => {
                 // The signature is right, but the counter is old.
@@ -124,7 +121,7 @@ impl SignIn {
             }
         };
         // People who left the charter can still have passkeys.
-        self.charter().roles(person).ok_or(Failure::SignInRefused)?;
+        self.charter.roles(person).ok_or(Failure::SignInRefused)?;
         // One change, so that no proof has an effect without being remembered as used.
         let accept = |credentials: &mut Credentials| {
             // A new invitation may have replaced the passkey meanwhile.
@@ -187,15 +184,11 @@ impl Job for CopiedPasskeys {
     type Memory = ();
 
     fn items(&self) -> Vec<PersonId> {
-        self.0.charter().people()
-    }
-
-    fn woken_by(&self, _: Wakeup) -> Vec<PersonId> {
-        Vec::new()
+        self.0.charter.people()
     }
 
     async fn step(&self, person: &PersonId, (): &mut ()) -> Result<Next, StepError> {
-        if self.0.charter().roles(*person).is_none() {
+        if self.0.charter.roles(*person).is_none() {
             return Ok(Next::Done);
         }
         let credentials = self.0.people.get(*person).await?;

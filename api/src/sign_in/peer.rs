@@ -5,10 +5,7 @@ use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 use axum::http::HeaderMap;
 use ipnet::IpNet;
 
-use crate::{
-    access::{allows, canonical_address},
-    failure::Failure,
-};
+use crate::{access::allows, failure::Failure};
 
 const FORWARDED_FOR: &str = "x-forwarded-for";
 
@@ -21,7 +18,7 @@ impl Peer {
     /// Fails if a proxy names one that can't be read. Otherwise all its callers would count as one: a stranger could
     /// exhaust their common rate limit, and tokens for certain networks would work for nobody or for everybody.
     pub fn of(socket: SocketAddr, headers: &HeaderMap, proxies: &[IpNet]) -> Result<Self, Failure> {
-        let mut nearest = canonical_address(socket.ip());
+        let mut nearest = socket.ip().to_canonical();
         let values = headers.get_all(FORWARDED_FOR).iter().rev();
         // The caller may have written what isn't text into the line to which a proxy adds an address.
         let hops = values.flat_map(|value| value.as_bytes().rsplit(|byte| *byte == b','));
@@ -35,7 +32,7 @@ impl Peer {
                 let reason = "the proxy doesn't say who sends this request: an operator must correct its settings";
                 return Err(Failure::Unavailable(reason.to_owned()));
             };
-            nearest = canonical_address(address);
+            nearest = address.to_canonical();
         }
         Ok(Self(nearest))
     }

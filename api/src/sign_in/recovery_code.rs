@@ -1,47 +1,36 @@
 //! Recovery codes: 80 random bits each, written in characters that look different. Only their hashes are
 //! stored.
 
+use std::collections::BTreeSet;
+
 use rand::{RngCore as _, rngs::OsRng};
 use strongroom_domain::{Digest, PersonId};
-use strongroom_secrets::SecretText;
 use zeroize::Zeroizing;
-
-pub(super) const COUNT: usize = 10;
 
 /// Crockford's base 32: without I, L, O and U.
 const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 const LENGTH: usize = 16;
 
-pub(super) struct RecoveryCode {
-    pub(super) text: SecretText,
-    pub(super) hash: Digest,
+fn generate() -> String {
+    let mut bytes = Zeroizing::new([0; LENGTH]);
+    OsRng.fill_bytes(bytes.as_mut());
+    let mut text = String::with_capacity(LENGTH + 3);
+    for (place, byte) in bytes.iter().enumerate() {
+        if place > 0 && place % 4 == 0 {
+            text.push('-');
+        }
+        // 256 is a multiple of 32, so every digit is equally likely.
+        let digit = DIGITS.get(usize::from(byte % 32)).copied().unwrap_or(b'0');
+        text.push(char::from(digit));
+    }
+    text
 }
 
-impl RecoveryCode {
-    fn generate() -> SecretText {
-        let mut bytes = Zeroizing::new([0; LENGTH]);
-        OsRng.fill_bytes(bytes.as_mut());
-        let mut text = String::with_capacity(LENGTH + 3);
-        for (place, byte) in bytes.iter().enumerate() {
-            if place > 0 && place % 4 == 0 {
-                text.push('-');
-            }
-            // 256 is a multiple of 32, so every digit is equally likely.
-            let digit = DIGITS.get(usize::from(byte % 32)).copied().unwrap_or(b'0');
-            text.push(char::from(digit));
-        }
-        SecretText::new(text)
-    }
-
-    pub(super) fn ten(person: PersonId) -> Vec<Self> {
-        let texts = (0..COUNT).map(|_| Self::generate());
-        texts.filter_map(|text| Some(Self { hash: hash(person, text.expose())?, text })).collect()
-    }
-
-    /// What the person writes down.
-    pub(super) fn texts(codes: &[Self]) -> Vec<String> {
-        codes.iter().map(|code| code.text.expose().to_owned()).collect()
-    }
+/// Returns new codes, which the person writes down, and their hashes.
+pub(super) fn generate_ten(person: PersonId) -> (Vec<String>, BTreeSet<Digest>) {
+    let codes: Vec<_> = (0..10).map(|_| generate()).collect();
+    let hashes = codes.iter().filter_map(|code| hash(person, code)).collect();
+    (codes, hashes)
 }
 
 /// Accepts lower case, spaces, and characters that look alike. `None`: this can't be a code.
@@ -66,8 +55,7 @@ pub(super) fn hash(person: PersonId, typed: &str) -> Option<Digest> {
 
 #[cfg(test)]
 mod tests {
-    use super::{PersonId, RecoveryCode, hash};
-    use std::collections::BTreeSet;
+    use super::{PersonId, generate_ten, hash};
 
     fn person(number: u128) -> PersonId {
         PersonId(uuid::Uuid::from_u128(number))
@@ -76,18 +64,18 @@ mod tests {
     /// Ten different codes are created.
     #[test]
     fn recovery_codes_are_read_however_they_are_typed() {
-        let codes = RecoveryCode::ten(person(1));
-        assert_eq!(codes.iter().map(|code| code.hash).collect::<BTreeSet<_>>().len(), 10);
-        for code in &codes {
-            let RecoveryCode { text, hash: kept } = code;
-            let code = text.expose().to_owned();
+        let (codes, hashes) = generate_ten(person(1));
+        assert_eq!(hashes.len(), 10);
+        for code in codes {
+            let kept = hash(person(1), &code).unwrap();
+            assert!(hashes.contains(&kept));
             assert_eq!(code.len(), 19);
             for typed in
                 [code.clone(), code.to_lowercase(), code.replace('-', " "), code.replace('0', "o")]
             {
-                assert_eq!(hash(person(1), &typed), Some(*kept));
+                assert_eq!(hash(person(1), &typed), Some(kept));
             }
-            assert_ne!(hash(person(2), &code), Some(*kept));
+            assert_ne!(hash(person(2), &code), Some(kept));
         }
         for wrong in
             ["", "0123", "0123-4567-89AB-CDEF-0", "U123-4567-89AB-CDEF", "é123-4567-89AB-CDE"]

@@ -162,19 +162,14 @@ pub fn signature_base(
     input: &InnerList,
     request: &SignableRequest<'_>,
 ) -> Result<String, &'static str> {
-    let mut base = String::new();
+    let mut lines = Vec::new();
     for name in components(input)? {
-        base.push('"');
-        base.push_str(name);
-        base.push_str("\": ");
-        base.push_str(&component_value(name, request)?);
-        base.push('\n');
+        lines.push(format!("\"{name}\": {}", component_value(name, request)?));
     }
     let params = vec![ListEntry::InnerList(input.clone())];
     let params = params.serialize().ok_or("there are no signature parameters")?;
-    base.push_str("\"@signature-params\": ");
-    base.push_str(&params);
-    Ok(base)
+    lines.push(format!("\"@signature-params\": {params}"));
+    Ok(lines.join("\n"))
 }
 
 fn component_value(name: &str, request: &SignableRequest<'_>) -> Result<String, &'static str> {

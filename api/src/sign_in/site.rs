@@ -36,7 +36,7 @@ pub struct Site {
     /// As browsers write it, without the scheme's default port.
     origin_text: String,
     secure: bool,
-    webauthn: Webauthn,
+    pub(super) webauthn: Webauthn,
 }
 
 impl Site {
@@ -135,10 +135,6 @@ impl Site {
 
     pub fn scheme(&self) -> &str {
         self.origin.scheme()
-    }
-
-    pub(super) fn webauthn(&self) -> &Webauthn {
-        &self.webauthn
     }
 
     /// `__Host-` binds a cookie to this host, but needs TLS. On `localhost`, people can use both programs at once.

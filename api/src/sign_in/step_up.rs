@@ -5,12 +5,11 @@
 use std::net::IpAddr;
 
 use strongroom_domain::{PersonId, Refusal, Rule};
-use webauthn_rs::prelude::{
-    CreationChallengeResponse, PublicKeyCredential, RegisterPublicKeyCredential,
-    RequestChallengeResponse,
-};
+use webauthn_rs::prelude::{PublicKeyCredential, RegisterPublicKeyCredential};
 
-use super::{CurrentSession, SignIn, ceremony::Ceremony, recovery_code::RecoveryCode};
+use super::{
+    CurrentSession, NewPasskeyQuestion, PasskeyQuestion, SignIn, ceremony::Ceremony, recovery_code,
+};
 use crate::{
     access::{Account, Credentials, Method, OwnPasskey, Session, SignedIn},
     caller::STEP_UP_S,
@@ -18,15 +17,12 @@ use crate::{
 };
 
 impl SignIn {
-    /// Returns a ceremony's text, and the argument for the browser.
     pub async fn begin_step_up(
         &self,
         current: &CurrentSession,
-    ) -> Result<(String, RequestChallengeResponse), Failure> {
+    ) -> Result<PasskeyQuestion, Failure> {
         let account = self.account(current).await?;
-        let (request, state) = self.site().begin_authentication(&account.passkeys())?;
-        let ceremony = Ceremony::Prove { person: current.session.person, state };
-        Ok((self.ceremonies.begin(ceremony, self.now())?, request))
+        self.begin_authentication(current.session.person, &account.passkeys())
     }
 
     /// Returns the session with a new secret.
@@ -51,14 +47,12 @@ impl SignIn {
     pub async fn begin_adding_passkey(
         &self,
         current: &CurrentSession,
-    ) -> Result<(String, CreationChallengeResponse), Failure> {
+    ) -> Result<NewPasskeyQuestion, Failure> {
         self.require_recent_proof(current)?;
         let person = current.session.person;
         let account = self.account(current).await?;
-        let passkeys = account.passkeys();
-        let (request, state) = self.site().begin_registration(person, &account.name, &passkeys)?;
-        let ceremony = Ceremony::AddPasskey { person, state };
-        Ok((self.ceremonies.begin(ceremony, self.now())?, request))
+        let ceremony = |state| Ceremony::AddPasskey { person, state };
+        self.begin_registration(person, &account.name, &account.passkeys(), ceremony)
     }
 
     /// Returns the session with a new secret. It is stepped up, because the person could now sign in with the
@@ -73,14 +67,14 @@ impl SignIn {
         self.require_recent_proof(current)?;
         let person = current.session.person;
         let now = self.now();
-        let open = self.ceremonies.read(ceremony, now).ok_or(Failure::SignInRefused)?;
+        let open = self.open_ceremony(ceremony).ok_or(Failure::SignInRefused)?;
         let Ceremony::AddPasskey { person: owner, state } = open.ceremony else {
             return Err(Failure::SignInRefused);
         };
         if owner != person {
             return Err(Failure::SignInRefused);
         }
-        let passkey = self.site().finish_registration(credential, &state)?;
+        let passkey = self.finish_registration(credential, &state)?;
         let add = |credentials: &mut Credentials| {
             let signed_in = credentials.step_up(&current.secret, from, now);
             let signed_in = signed_in.ok_or(Failure::Unauthenticated)?;
@@ -107,16 +101,16 @@ impl SignIn {
         if !current.stepped_up(now) {
             return Err(Failure::StepUpNeeded);
         }
-        let codes = RecoveryCode::ten(person);
+        let (codes, hashes) = recovery_code::generate_ten(person);
         let replace = |credentials: &mut Credentials| {
             credentials.session(&current.secret, now).ok_or(Failure::Unauthenticated)?;
             let account = credentials.account.as_mut().ok_or(Failure::Unauthenticated)?;
-            account.recovery_codes = codes.iter().map(|code| code.hash).collect();
+            account.recovery_codes.clone_from(&hashes);
             Ok::<_, Failure>(())
         };
         self.people.change(person, now, replace).await?;
         tracing::info!(%person, session = %current.session.id, "created recovery codes");
-        Ok(RecoveryCode::texts(&codes))
+        Ok(codes)
     }
 
     /// Returns the person's sessions, newest first.

@@ -4,17 +4,19 @@
 
 use std::{
     collections::BTreeSet,
+    error::Error,
     fmt,
+    iter::successors,
     sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use rand::Rng as _;
 use reqwest::{StatusCode, header::RETRY_AFTER};
-use strongroom_commands::worker::{Job, Next, StepError, Wait, Wakeup, WorkerHandle, after};
+use strongroom_commands::worker::{Job, Next, StepError, Wait, WorkerHandle, after};
 use strongroom_domain::{Timestamp, charter::Role};
 
-use super::{Endpoint, Message, Webhooks};
+use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
 use crate::clock;
 
 /// The longest pause between two attempts.
@@ -78,10 +80,6 @@ impl Job for Deliveries {
         queues.inspect_err(|error| tracing::error!(%error, "webhooks")).unwrap_or_default()
     }
 
-    fn woken_by(&self, _: Wakeup) -> Vec<Queue> {
-        vec![]
-    }
-
     fn dependency(&self, queue: &Queue) -> String {
         queue.webhook.clone()
     }
@@ -117,29 +115,32 @@ impl Job for Deliveries {
                     webhooks.wake(queue);
                 }
             }
-            match answer {
-                Ok(status) => outbox.delivered(message.place, &status),
-                Err(failure) => {
-                    let again = message.attempts.saturating_add(1) < endpoint.attempts();
-                    if !again {
-                        let webhook = &message.webhook;
-                        let id = &message.id;
-                        tracing::error!(
-                            webhook,
-                            message = id,
-                            "gave up sending a message to a webhook"
-                        );
-                    }
-                    let pause =
-                        pause(endpoint.first_pause(), message.attempts, failure.retry_after_s);
-                    let next = after(now, pause).micros();
-                    outbox.failed(message.place, &failure.reason, again.then_some(next))
-                }
-            }
+            record(outbox, &endpoint.config, &message, answer, now)
         });
         recording.await.map_err(|error| StepError::Failed(error.to_string()))??;
         Ok(Next::Continue)
     }
+}
+
+/// Stores the result of an attempt, and when the next one is due.
+fn record(
+    outbox: &Outbox,
+    config: &WebhookConfig,
+    message: &Message,
+    answer: Result<String, FailedAttempt>,
+    now: Timestamp,
+) -> Result<(), OutboxError> {
+    let failure = match answer {
+        Ok(status) => return outbox.delivered(message.place, &status),
+        Err(failure) => failure,
+    };
+    if message.attempts.saturating_add(1) >= config.attempts {
+        tracing::error!(message.webhook, message.id, "gave up sending a message to a webhook");
+        return outbox.failed(message.place, &failure.reason, None);
+    }
+    let first_pause = Duration::from_millis(config.first_pause_ms.max(1));
+    let next = after(now, pause(first_pause, message.attempts, failure.retry_after_s));
+    outbox.failed(message.place, &failure.reason, Some(next.micros()))
 }
 
 fn retry(queue: &Queue, message: &Message) -> Wait {
@@ -165,12 +166,14 @@ struct FailedAttempt {
 /// Posts a message in the Standard Webhooks form.
 async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAttempt> {
     let failure = |reason: String| FailedAttempt { reason, responds: false, retry_after_s: None };
-    let secrets = endpoint.secrets().map_err(|error| failure(error.to_string()))?;
+    let secrets =
+        Secrets::read(&endpoint.config.secret_file).map_err(|error| failure(error.to_string()))?;
     let timestamp = clock::now().micros() / 1_000_000;
     let signature = secrets.sign(&message.id, timestamp, &message.body);
     drop(secrets);
     let request = endpoint
-        .post()
+        .client
+        .post(endpoint.url.clone())
         .header("content-type", "application/json")
         .header("webhook-id", &message.id)
         .header("webhook-timestamp", timestamp)
@@ -196,24 +199,16 @@ async fn send(endpoint: &Endpoint, message: &Message) -> Result<String, FailedAt
 
 /// The error and its causes, shortened.
 fn error_text(error: &reqwest::Error) -> String {
-    let mut text = error.to_string();
-    let mut source = std::error::Error::source(error);
-    while let Some(inner) = source {
-        text = format!("{text}: {inner}");
-        source = inner.source();
-    }
-    text.chars().take(200).collect()
+    let causes = successors(Some::<&dyn Error>(error), |error| Error::source(*error));
+    let texts: Vec<_> = causes.map(ToString::to_string).collect();
+    texts.join(": ").chars().take(200).collect()
 }
 
 /// Doubles with each failure. It is random, so that messages that failed together aren't repeated
 /// together.
 fn pause(first: Duration, attempts: u32, retry_after_s: Option<u64>) -> Duration {
     let doubled = first.saturating_mul(2_u32.saturating_pow(attempts)).min(MAX_PAUSE);
-    let max_micros = micros(doubled);
-    let random_micros = rand::thread_rng().gen_range(max_micros / 2..=max_micros);
-    Duration::from_micros(random_micros).max(Duration::from_secs(retry_after_s.unwrap_or(0)))
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
+    rand::thread_rng()
+        .gen_range(doubled / 2..=doubled)
+        .max(Duration::from_secs(retry_after_s.unwrap_or(0)))
 }

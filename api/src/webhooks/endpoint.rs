@@ -66,9 +66,9 @@ const fn seconds() -> u64 {
 }
 
 pub struct Endpoint {
-    config: WebhookConfig,
-    url: Url,
-    client: Client,
+    pub(crate) config: WebhookConfig,
+    pub(crate) url: Url,
+    pub(super) client: Client,
 }
 
 /// Why a webhook can't be used as it is configured. The server doesn't start.
@@ -131,27 +131,13 @@ impl Endpoint {
             client = client.dns_resolver(Arc::new(PublicOnly));
         }
         let client = client.build().map_err(|_| wrong("the HTTP client can't be created"))?;
-        let endpoint = Self { config, url, client };
-        endpoint.secrets().map_err(|source| EndpointError::Secret { id: id.clone(), source })?;
-        Ok(endpoint)
+        Secrets::read(&config.secret_file)
+            .map_err(|source| EndpointError::Secret { id, source })?;
+        Ok(Self { config, url, client })
     }
 
     pub fn name(&self) -> &str {
         &self.config.id
-    }
-
-    /// Scheme, host and port. The rest of the URL can be a secret.
-    pub fn origin(&self) -> String {
-        self.url.origin().ascii_serialization()
-    }
-
-    /// Empty: all.
-    pub fn events(&self) -> &[String] {
-        &self.config.events
-    }
-
-    pub(super) const fn wants_payload(&self) -> bool {
-        self.config.payload
     }
 
     pub fn wants(&self, kind: &str) -> bool {
@@ -161,26 +147,6 @@ impl Endpoint {
                 Some(beginning) => kind.starts_with(beginning),
                 None => wanted == kind,
             })
-    }
-
-    pub(super) fn after(&self) -> Option<u64> {
-        self.config.after
-    }
-
-    pub(super) fn attempts(&self) -> u32 {
-        self.config.attempts.max(1)
-    }
-
-    pub(super) fn first_pause(&self) -> Duration {
-        Duration::from_millis(self.config.first_pause_ms.max(1))
-    }
-
-    pub(super) fn secrets(&self) -> Result<Secrets, SecretError> {
-        Secrets::read(&self.config.secret_file)
-    }
-
-    pub(super) fn post(&self) -> reqwest::RequestBuilder {
-        self.client.post(self.url.clone())
     }
 }
 

@@ -53,14 +53,14 @@ impl OutboxWriter {
 
     /// Finds out where this server continues.
     async fn begin(&self, endpoint: &Endpoint) -> Result<Progress, StepError> {
-        let state = self.webhooks.state();
+        let state = &self.webhooks.0.state;
         let key = key(endpoint.name());
         let delivered = if let Some(loaded) = state.get::<u64>(&key).await? {
             loaded.value
         } else {
             // If only the server's state was lost, what waits here counts as not delivered yet.
             let delivered = self.webhooks.outbox().delivered_up_to(endpoint.name())?;
-            let first = || endpoint.after().unwrap_or(self.head).min(self.head);
+            let first = || endpoint.config.after.unwrap_or(self.head).min(self.head);
             let start = delivered.unwrap_or_else(first);
             // Stored first, so that every server begins here, however long the log is by then.
             state.put(&key, &start).await?;
@@ -85,7 +85,7 @@ impl OutboxWriter {
         let waiting = self.webhooks.outbox().first_waiting(webhook, progress.delivered)?;
         let delivered = waiting.map_or(progress.cursor, |position| position.saturating_sub(1));
         if delivered > progress.delivered {
-            self.webhooks.state().put(&key(webhook), &delivered).await?;
+            self.webhooks.0.state.put(&key(webhook), &delivered).await?;
             progress.delivered = delivered;
         }
         progress.next = after(now, INTERVAL);
@@ -165,7 +165,7 @@ impl Job for OutboxWriter {
             events.filter(|recorded_event| endpoint.wants(recorded_event.event.kind())).collect();
         let proposed = self.proposed_transfers(&events).await?;
         let message = |recorded_event: &RecordedEvent<'_>| {
-            NewMessage::about(log, recorded_event, &proposed, endpoint.wants_payload())
+            NewMessage::about(log, recorded_event, &proposed, endpoint.config.payload)
         };
         let messages: Vec<_> = events.iter().map(message).collect();
         let lanes: BTreeSet<_> = messages.iter().map(|message| message.lane.clone()).collect();

@@ -73,16 +73,12 @@ impl Webhooks {
         &self.0.endpoints
     }
 
-    fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
+    pub(crate) fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
         self.0.endpoints.iter().find(|endpoint| endpoint.name() == name).cloned()
     }
 
     pub fn outbox(&self) -> &Outbox {
         &self.0.outbox
-    }
-
-    fn state(&self) -> &ServerState {
-        &self.0.state
     }
 
     /// The webhooks to which messages can be sent. The others must wait, because another server may have delivered what

@@ -8,12 +8,12 @@ use std::{
 };
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
-use serde::Serialize;
+use serde::Deserialize;
 use strongroom_commands::worker::StepError;
 
 use super::{Queue, message::NewMessage};
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Delivery {
     Waiting,

@@ -202,12 +202,8 @@ impl Destination {
 
     /// The key that must verify a Taproot signature. `None` for other outputs.
     pub(crate) fn output_key(&self) -> Option<XOnlyPublicKey> {
-        match self {
-            Self::P2tr(key) => XOnlyPublicKey::from_slice(key).ok(),
-            Self::P2pkh(_) | Self::P2sh(_) | Self::P2sh32(_) | Self::P2wpkh(_) | Self::P2wsh(_) => {
-                None
-            }
-        }
+        let Self::P2tr(key) = self else { return None };
+        XOnlyPublicKey::from_slice(key).ok()
     }
 }
 
@@ -234,10 +230,7 @@ pub(super) fn wrong_network(chain: &Chain, actual: String) -> AddressError {
 }
 
 fn encode_base58(version: u8, hash: &[u8; 20]) -> String {
-    let mut bytes = Vec::with_capacity(21);
-    bytes.push(version);
-    bytes.extend_from_slice(hash);
-    base58::encode_check(&bytes)
+    base58::encode_check(&[[version].as_slice(), hash].concat())
 }
 
 fn encode_segwit(chain: &Chain, taproot: bool, program: &[u8]) -> Result<String, AddressError> {

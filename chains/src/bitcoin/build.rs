@@ -1,11 +1,15 @@
 //! Builds the unsigned transaction of an [`Intent`] and a [`Plan`], which has chosen the UTXOs, the
 //! change and the fee.
 
-use super::{Chain, DecodeError, Destination, Lock, Plan, UnsignedTx, outpoint};
+use super::{
+    Chain, DecodeError, Destination, Lock, Plan, UnsignedTx,
+    multisig::{MAX_LOGGED_BYTES, ReadError},
+    outpoint,
+};
 use crate::{AddressError, KeyError};
 use bitcoin::{
-    Amount as Sats, Psbt, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness,
-    absolute::LockTime, transaction::Version,
+    Amount as Sats, Psbt, ScriptBuf, Sequence, Transaction, TxIn, TxOut, absolute::LockTime,
+    transaction::Version,
 };
 use strongroom_domain::{
     AddressPath, Amount, Intent, Network, Refusal,
@@ -34,6 +38,16 @@ pub enum BuildError {
     OutOfRange,
     #[error("the built transaction is invalid: {0}")]
     Malformed(#[from] DecodeError),
+    #[error("the built transaction is invalid: {0}")]
+    Unreadable(#[from] ReadError),
+    /// P2WSH signers need the whole transaction to verify the amount.
+    #[error("the transaction that created the UTXO {coin} is missing, or another one was given")]
+    NoPrevious { coin: OutPoint },
+    #[error(
+        "{coins} UTXOs have {actual} bytes with the transactions that created them; the log has room for \
+         {MAX_LOGGED_BYTES} for each transaction: spend fewer UTXOs at a time"
+    )]
+    TooLarge { coins: usize, actual: usize },
 }
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
@@ -45,20 +59,50 @@ pub fn build<K: Into<Lock>>(
     change: AddressPath,
     key_of: impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
+    let change = || Ok(lock(&key_of, change)?.destination(chain)?.script());
+    build_with(chain, &plan.inputs, payment_outputs(chain, intent, plan, change)?, &key_of)
+}
+
+/// The outputs of a payment. `change` returns the script of the wallet's change address.
+pub(super) fn payment_outputs(
+    chain: &Chain,
+    intent: &Intent,
+    plan: &Plan,
+    change: impl FnOnce() -> Result<ScriptBuf, BuildError>,
+) -> Result<Vec<TxOut>, BuildError> {
     if intent.network() != chain.network {
-        let expected = chain.network;
-        return Err(BuildError::Network { actual: intent.network(), expected });
+        return Err(BuildError::Network { actual: intent.network(), expected: chain.network });
     }
     let destination = Destination::parse(chain, intent.destination.as_str())?;
     let amount = intent.amount_after_fee(plan.fee)?;
     let mut outputs = vec![output(amount, destination.script())?];
     if let Some(amount) = plan.change {
-        outputs.push(output(amount, lock(&key_of, change)?.destination(chain)?.script())?);
+        outputs.push(output(amount, change()?)?);
     }
-    if !is_balanced(plan, amount) {
-        return Err(BuildError::Unbalanced);
+    let paid = plan.change.into_iter().chain([plan.fee]).try_fold(amount, Amount::checked_add);
+    if paid.is_some() && paid == total(&plan.inputs) {
+        Ok(outputs)
+    } else {
+        Err(BuildError::Unbalanced)
     }
-    build_with(chain, &plan.inputs, outputs, &key_of)
+}
+
+/// `None` on overflow.
+pub(super) fn total(coins: &[Coin]) -> Option<Amount> {
+    coins.iter().try_fold(Amount::ZERO, |sum, coin| sum.checked_add(coin.amount))
+}
+
+/// The transaction that spends these UTXOs, and the UTXOs in the order of its inputs.
+pub(super) fn transaction(
+    coins: &[Coin],
+    mut output: Vec<TxOut>,
+) -> Result<(Transaction, Vec<Coin>), BuildError> {
+    sort_outputs(&mut output);
+    let mut coins = coins.to_vec();
+    // The order of BIP 69: by the transaction id as text, then by output number.
+    coins.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
+    let input = coins.iter().map(|coin| input(&coin.outpoint)).collect::<Result<_, _>>()?;
+    Ok((Transaction { version: Version::TWO, lock_time: LockTime::ZERO, input, output }, coins))
 }
 
 pub(super) fn lock<K: Into<Lock>>(
@@ -72,20 +116,10 @@ pub(super) fn lock<K: Into<Lock>>(
 pub(super) fn build_with<K: Into<Lock>>(
     chain: &'static Chain,
     coins: &[Coin],
-    mut outputs: Vec<TxOut>,
+    outputs: Vec<TxOut>,
     key_of: &impl Fn(AddressPath) -> Option<K>,
 ) -> Result<UnsignedTx, BuildError> {
-    sort_outputs(&mut outputs);
-    let mut coins = coins.to_vec();
-    // The order of BIP 69: by the transaction id as text, then by output number.
-    coins.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
-    let inputs = coins.iter().map(|coin| input(&coin.outpoint)).collect::<Result<_, _>>()?;
-    let transaction = Transaction {
-        version: Version::TWO,
-        lock_time: LockTime::ZERO,
-        input: inputs,
-        output: outputs,
-    };
+    let (transaction, coins) = transaction(coins, outputs)?;
     let mut psbt = empty_psbt(transaction)?;
     for (input, coin) in psbt.inputs.iter_mut().zip(&coins) {
         let lock = lock(key_of, coin.path)?;
@@ -106,22 +140,10 @@ pub(super) fn sort_outputs(outputs: &mut [TxOut]) {
     outputs.sort_by(|a, b| a.value.cmp(&b.value).then(a.script_pubkey.cmp(&b.script_pubkey)));
 }
 
-pub(super) fn is_balanced(plan: &Plan, amount: Amount) -> bool {
-    let spent = plan.inputs.iter().try_fold(Amount::ZERO, |sum, c| sum.checked_add(c.amount));
-    let paid = amount
-        .checked_add(plan.fee)
-        .and_then(|sum| sum.checked_add(plan.change.unwrap_or(Amount::ZERO)));
-    spent.is_some() && spent == paid
-}
-
-pub(super) fn input(coin: &OutPoint) -> Result<TxIn, BuildError> {
+fn input(coin: &OutPoint) -> Result<TxIn, BuildError> {
     let refuse = || BuildError::OutPoint { outpoint: coin.clone() };
-    Ok(TxIn {
-        previous_output: outpoint::to_bitcoin(coin).ok_or_else(refuse)?,
-        script_sig: ScriptBuf::new(),
-        sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
-        witness: Witness::new(),
-    })
+    let previous_output = outpoint::to_bitcoin(coin).ok_or_else(refuse)?;
+    Ok(TxIn { previous_output, sequence: Sequence::ENABLE_RBF_NO_LOCKTIME, ..TxIn::default() })
 }
 
 pub(super) fn output(amount: Amount, script_pubkey: ScriptBuf) -> Result<TxOut, BuildError> {

@@ -20,23 +20,19 @@ impl UnsignedTx {
         Ok(Decoded {
             payments,
             cost: self.fee()?,
-            lost_if_failed: Amount::ZERO,
             takes: takes(self.spends(), self.spent.iter().map(|(coin, _)| coin)),
             // On Bitcoin Cash, signatures change the id. So before signing, the change has no outpoint
             // that a child could spend.
             change: if has_final_id { change } else { BTreeMap::new() },
-            expires: None,
             sign: sign.map(|(path, hash)| SigningPayload::of_hash(Some(path), hash)).collect(),
             id: has_final_id.then(|| self.id()),
+            ..Decoded::default()
         })
     }
 
     /// The inputs' sum less the outputs' sum.
     pub fn fee(&self) -> Result<Amount, DecodeError> {
-        difference(
-            self.spent.iter().map(|(coin, _)| coin.value.to_sat()),
-            self.psbt.unsigned_tx.output.iter().map(|output| output.value.to_sat()),
-        )
+        fee(self.spent.iter().map(|(coin, _)| coin), &self.psbt.unsigned_tx)
     }
 
     /// The path of the wallet's address that each input spends from.
@@ -57,13 +53,11 @@ impl multisig::UnsignedTx {
         Ok(Decoded {
             payments,
             cost: self.fee()?,
-            lost_if_failed: Amount::ZERO,
             takes: takes(self.spends(), self.coins_spent()),
-            // Multisig transactions have no CPFP children (docs/decisions/0039).
-            change: BTreeMap::new(),
-            expires: None,
             sign,
             id: Some(self.id()),
+            // It lists no change, because multisig transactions have no CPFP children (docs/decisions/0039).
+            ..Decoded::default()
         })
     }
 }
@@ -111,15 +105,11 @@ fn amount(output: &TxOut) -> Amount {
 }
 
 /// The sum of the spent outputs less that of the new ones.
-pub(super) fn difference(
-    spent: impl Iterator<Item = u64>,
-    paid: impl Iterator<Item = u64>,
+pub(super) fn fee<'a>(
+    spent: impl Iterator<Item = &'a TxOut>,
+    transaction: &Transaction,
 ) -> Result<Amount, DecodeError> {
-    let spent = sum(spent);
-    let paid = sum(paid);
-    spent.zip(paid).and_then(|(spent, paid)| spent.checked_sub(paid)).ok_or(DecodeError::Money)
-}
-
-fn sum(mut values: impl Iterator<Item = u64>) -> Option<Amount> {
-    values.try_fold(Amount::ZERO, |sum, value| sum.checked_add(Amount::new(value.into())))
+    let incoming = spent.map(amount).try_fold(Amount::ZERO, Amount::checked_add);
+    let mut outgoing = transaction.output.iter().map(amount);
+    incoming.and_then(|sum| outgoing.try_fold(sum, Amount::checked_sub)).ok_or(DecodeError::Money)
 }

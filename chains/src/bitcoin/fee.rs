@@ -1,7 +1,7 @@
 //! Weights, fees and dust limits. Fees are rounded up, so that they never fall below the fee rate.
 
 use super::{Chain, SatPerKvb};
-use bitcoin::Script;
+use bitcoin::{Script, VarInt};
 use strongroom_domain::Amount;
 
 /// Transaction weight (BIP 141): a byte counts 4, or 1 in the witness.
@@ -11,9 +11,6 @@ pub struct WeightUnits(pub u64);
 /// A Taproot key-path input: 41 bytes (outpoint 36, empty script 1, sequence 4), and in the witness
 /// one item of 64 bytes with two length bytes (BIP 341, default sighash).
 pub const KEY_PATH_INPUT: WeightUnits = WeightUnits(4 * 41 + 66);
-
-/// A Taproot output: amount 8, length 1, script 34.
-pub(super) const TAPROOT_OUTPUT: WeightUnits = WeightUnits(4 * 43);
 
 /// The length of a Taproot script, with which the change of a child (CPFP) is weighed. Other wallets have other change:
 /// P2WSH is as long, and Bitcoin Cash's P2PKH is shorter.
@@ -75,10 +72,9 @@ pub fn dust_limit(chain: &Chain, script: &Script) -> Option<u64> {
 
 /// The bytes that a length takes in a transaction (Bitcoin Core's `CompactSize`).
 fn compact_size(length: usize) -> u64 {
-    match length {
-        0..=0xfc => 1,
-        0xfd..=0xffff => 3,
-        0x1_0000..=0xffff_ffff => 5,
-        _ => 9,
-    }
+    u64::try_from(VarInt::from(length).size()).unwrap_or(u64::MAX)
+}
+
+pub(super) fn amount(units: u64) -> Amount {
+    Amount::new(units.into())
 }

@@ -30,61 +30,43 @@ const MAX_SIGNATURE: usize = 4_000;
 impl Messages for Bitcoin {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
         let chain = Chain::of(sender.network)?;
-        let (address, hash) = if chain.cash {
-            (cash::message_address(chain, sender)?, cash::message_hash(text))
+        let address = if chain.cash {
+            cash::message_address(chain, sender)?
         } else {
-            let address = key_address(sender.key, sender.network, sender.from).map_err(bad)?;
-            let hash = match sender.key.plan.protocol.custody() {
-                Custody::Shares | Custody::Whole => {
-                    key_path_hash(&to_sign(script(chain, &address)?, text))?
-                }
-                Custody::Cosigners => {
-                    // Every cosigner signs the same hash.
-                    let payloads = multisig::UnsignedTx::of_message(sender, text)?.payloads(0);
-                    let payload = payloads.first();
-                    payload.ok_or_else(|| bad("the wallet has no cosigners"))?.digest
-                }
-            };
-            (address, hash)
+            key_address(sender.key, sender.network, sender.from).map_err(bad)?
+        };
+        let hash = match sender.key.plan.protocol.custody() {
+            _ if chain.cash => cash::message_hash(text),
+            Custody::Shares | Custody::Whole => key_path_hash(script(chain, &address)?, text)?,
+            Custody::Cosigners => {
+                // Every cosigner signs the same hash.
+                let payloads = multisig::UnsignedTx::of_message(sender, text)?.payloads(0);
+                payloads.first().ok_or_else(|| bad("the wallet has no cosigners"))?.digest
+            }
         };
         let sign = SigningPayload::of_hash(Some(sender.from), hash);
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let address = self.message(sender, text)?.address;
-        let forms = if Chain::of(sender.network)?.cash {
+    fn spellings(&self, sender: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        if Chain::of(sender.network).is_ok_and(|chain| chain.cash) {
             cash::message_signatures(signature)
         } else {
             vec![encode_witness(&Witness::from_slice(&[signature]))]
-        };
-        let is_valid =
-            |form: &String| self.check_message(sender.network, &address, text, form).is_ok();
-        forms.into_iter().find(is_valid).ok_or_else(|| invalid(&address))
+        }
     }
 
-    fn check_message(
-        &self,
-        network: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
-        let chain = Chain::of(network)?;
+    fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
+        let Ok(chain) = Chain::of(network) else { return false };
+        let is_simple = |script| verify_simple(script, text, signature).is_some();
         // Few wallets of clients know BIP 322, so the older form (BIP 137) is valid too.
-        let is_valid = cash::verifies_message(chain, address, text, signature)
-            || (!chain.cash && verify_simple(script(chain, address)?, text, signature).is_some());
-        if is_valid { Ok(()) } else { Err(invalid(address)) }
+        cash::verifies_message(chain, address, text, signature)
+            || (!chain.cash && script(chain, address).is_ok_and(is_simple))
     }
-}
 
-fn invalid(address: &Address) -> TransactionError {
-    TransactionError(format!("this is not the signature of {address} for this text"))
+    fn message_standard(&self) -> &'static str {
+        "BIP 322 or BIP 137"
+    }
 }
 
 fn script(chain: &Chain, address: &Address) -> Result<ScriptBuf, TransactionError> {
@@ -118,11 +100,10 @@ fn transaction(previous_output: OutPoint, script_sig: ScriptBuf, output: TxOut) 
     }
 }
 
-fn key_path_hash(
-    (transaction, spent): &(Transaction, TxOut),
-) -> Result<[u8; 32], TransactionError> {
-    let prevouts = Prevouts::All(slice::from_ref(spent));
-    let mut cache = SighashCache::new(transaction);
+fn key_path_hash(challenge: ScriptBuf, text: &str) -> Result<[u8; 32], TransactionError> {
+    let (transaction, spent) = to_sign(challenge, text);
+    let prevouts = Prevouts::All(slice::from_ref(&spent));
+    let mut cache = SighashCache::new(&transaction);
     let hash = cache.taproot_key_spend_signature_hash(0, &prevouts, TapSighashType::Default);
     Ok(hash.map_err(bad)?.to_byte_array())
 }

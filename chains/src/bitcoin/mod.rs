@@ -2,11 +2,10 @@
 //! wallets (`multisig/`), and Bitcoin Cash (`cash.rs`).
 //!
 //! A payment takes these steps: [`select`] UTXOs, [`build`] an [`UnsignedTx`] (both in
-//! [`Family::plan`]), [`check`](crate::check()) what it does, sign it, and
+//! [`Planner::plan`](crate::Planner::plan)), [`check`](crate::check()) what it does, sign it, and
 //! [`assemble`](UnsignedTx::assemble) the signed transaction.
 
 mod address;
-mod assemble;
 mod build;
 mod cash;
 mod decode;
@@ -19,8 +18,7 @@ mod outpoint;
 mod plan;
 mod psbt;
 mod replace;
-mod returning;
-mod search;
+
 mod selection;
 mod signed;
 mod spent;
@@ -28,27 +26,24 @@ mod spent;
 pub(crate) mod tests;
 
 pub use address::{Destination, address_of_script};
-pub use assemble::AssembleError;
 pub use build::{BuildError, build};
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
 pub use lock::Lock;
 pub use network::{Chain, SatPerKvb};
 pub use plan::{CHANGE, Quote};
 pub use psbt::{DecodeError, UnsignedTx};
-pub use replace::{Bid, BidError, replace};
-pub use returning::{cancel, child};
+pub use replace::{Bid, BidError, cancel, child, replace};
 pub use selection::{Plan, Request, SelectionError, select};
-pub use signed::{NotATransaction, SignedView, decode_signed};
+pub use signed::{AssembleError, SignedView, decode_signed};
 
 pub(crate) use crate::frost::SECP;
 use crate::{
-    AddressError, Context, Decoded, Estimate, Family, KeyAddressError, KeyError, Payee, Payer,
-    PlanError, Planned, Sender, SignedTx, Stuck, TransactionError, family::bad,
+    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payee, Sender, SignedTx,
+    TransactionError, family::bad,
 };
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Network, Spends,
-    key::{ActiveKey, Custody, Protocol},
-    transfer::TransferRequest,
+    Address, AddressPath, Amount, Asset, Bytes, Network,
+    key::{Custody, Protocol},
     wallet::Coin,
 };
 
@@ -153,37 +148,6 @@ impl Family for Bitcoin {
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         signed::signatures(raw)
-    }
-
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        plan::first(payer, request, quote.read()?)
-    }
-
-    fn replace(
-        &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        plan::next(context, stuck, quote.read()?)
-    }
-
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
-        plan::is_outbid(network, unsigned.as_slice(), quote.read().ok()?)
-    }
-
-    fn sweep_fee(&self, key: &ActiveKey, inputs: usize, quote: &crate::Quote) -> Option<Amount> {
-        plan::sweep_fee(key, inputs, quote.read().ok()?)
-    }
-
-    fn max_sweep_inputs(&self, key: &ActiveKey) -> usize {
-        plan::max_sweep_inputs(key)
     }
 
     fn change_path(&self) -> Option<AddressPath> {

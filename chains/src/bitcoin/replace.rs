@@ -1,14 +1,21 @@
 //! Replaces a payment by the same one with a higher fee (BIP 125). The change pays for the
 //! increase, or the payment if its amount includes the fee.
+//!
+//! Also builds transactions that return everything to the wallet, less the fee: a cancellation, which makes another
+//! transaction impossible, and a child that pays for its parent (CPFP).
 
 use super::{
-    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Ownership, SatPerKvb, UnsignedTx,
-    build, cash, dust_limit,
-    fee::{MAX_STANDARD, WeightUnits, fee, rate, weight, weight_with},
-    multisig::MultisigBuildError,
+    BuildError, Chain, DecodeError, Destination, KEY_PATH_INPUT, Lock, Ownership, SatPerKvb,
+    UnsignedTx,
+    build::{self, build_with, lock, total},
+    cash, dust_limit,
+    fee::{CHANGE_SCRIPT, MAX_STANDARD, WeightUnits, amount, fee, rate, weight, weight_with},
 };
-use bitcoin::{Amount as Sats, TxOut};
-use strongroom_domain::{AddressPath, Amount, Branch};
+use bitcoin::{Amount as Sats, ScriptBuf, TxOut};
+use strongroom_domain::{
+    AddressPath, Amount, Branch,
+    wallet::{Coin, OutPoint},
+};
 
 /// The fee limits of a new transaction.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -37,8 +44,7 @@ pub enum BidError {
     OutOfRange,
     #[error(transparent)]
     Build(#[from] BuildError),
-    #[error(transparent)]
-    Multisig(#[from] MultisigBuildError),
+
     /// The replaced transaction is not a payment of this wallet.
     #[error(transparent)]
     Decode(#[from] DecodeError),
@@ -59,7 +65,7 @@ impl Bid {
         // A cap above the total supply has no effect.
         let cap = sats(self.cap).unwrap_or(chain.max_money);
         if least > cap {
-            return Err(BidError::OverCap { least: Amount::new(least.into()), cap: self.cap });
+            return Err(BidError::OverCap { least: amount(least), cap: self.cap });
         }
         Ok(by_rate.clamp(least, cap))
     }
@@ -105,39 +111,36 @@ pub fn replace(
 ) -> Result<UnsignedTx, BidError> {
     earlier.paths(owns)?;
     let mut transaction = earlier.psbt.unsigned_tx.clone();
-    let inputs = transaction.input.len();
     let replaced = Replaced {
         chain: earlier.chain,
         fee: sats(earlier.fee()?)?,
         change: earlier.change(owns).map(|(at, _, _)| at),
         includes_fee,
-        weight: &|scripts| weight(inputs, scripts),
+        inputs: transaction.input.len(),
+        input_weight: KEY_PATH_INPUT,
     };
     transaction.output = replaced.with_higher_fee(transaction.output, bid)?;
     let mut psbt = build::empty_psbt(transaction)?;
-    for (input, earlier_input) in psbt.inputs.iter_mut().zip(&earlier.psbt.inputs) {
-        input.witness_utxo.clone_from(&earlier_input.witness_utxo);
-        input.tap_internal_key = earlier_input.tap_internal_key;
-    }
+    psbt.inputs.clone_from(&earlier.psbt.inputs);
     Ok(UnsignedTx::of(earlier.chain, psbt)?)
 }
 
 /// The replaced transaction, for wallets with one key and for multisig wallets.
-pub(super) struct Replaced<'a> {
+pub(super) struct Replaced {
     pub(super) chain: &'static Chain,
     pub(super) fee: u64,
     /// The index of the change output.
     pub(super) change: Option<usize>,
     /// Whether the payment pays for the higher fee, and not the change.
     pub(super) includes_fee: bool,
-    /// The weight with output scripts of these lengths.
-    pub(super) weight: &'a dyn Fn(&[usize]) -> Option<WeightUnits>,
+    pub(super) inputs: usize,
+    pub(super) input_weight: WeightUnits,
 }
 
-impl Replaced<'_> {
+impl Replaced {
     fn weight_with(&self, outputs: &[TxOut]) -> Result<WeightUnits, BidError> {
         let scripts: Vec<usize> = outputs.iter().map(|paid| paid.script_pubkey.len()).collect();
-        (self.weight)(&scripts).ok_or(BidError::OutOfRange)
+        weight_with(self.input_weight, self.inputs, &scripts).ok_or(BidError::OutOfRange)
     }
 
     /// The same outputs, less a higher fee, in the order of BIP 69.
@@ -170,8 +173,8 @@ impl Replaced<'_> {
             if spare < least {
                 return Err(no_change(value, least.saturating_sub(self.fee)));
             }
-            if Amount::new(spare.into()) > bid.cap {
-                return Err(BidError::OverCap { least: Amount::new(spare.into()), cap: bid.cap });
+            if amount(spare) > bid.cap {
+                return Err(BidError::OverCap { least: amount(spare), cap: bid.cap });
             }
         }
         build::sort_outputs(&mut outputs);
@@ -180,9 +183,85 @@ impl Replaced<'_> {
 }
 
 pub(super) fn no_change(spare: u64, needed: u64) -> BidError {
-    BidError::NoChange { spare: Amount::new(spare.into()), needed: Amount::new(needed.into()) }
+    BidError::NoChange { spare: amount(spare), needed: amount(needed) }
 }
 
 pub(super) fn sats(amount: Amount) -> Result<u64, BidError> {
     u64::try_from(amount.units()).map_err(|_| BidError::OutOfRange)
+}
+
+/// Returns all of these UTXOs to `change`. Excludes every other transaction that spends one of
+/// them.
+pub fn cancel<K: Into<Lock>>(
+    chain: &'static Chain,
+    coins: &[Coin],
+    change: AddressPath,
+    key_of: impl Fn(AddressPath) -> Option<K>,
+    bid: Bid,
+) -> Result<UnsignedTx, BidError> {
+    // The fee depends on the weight, so the transaction is built without one first.
+    let unpaid = return_to_wallet(chain, coins, change, &key_of, 0)?;
+    let fee = bid.fee(chain, unpaid.weight().ok_or(BidError::OutOfRange)?)?;
+    return_to_wallet(chain, coins, change, &key_of, fee)
+}
+
+/// Builds a child that spends the change of `parent`, so that both together have the bid's fee
+/// rate. The cap applies to their sum.
+pub fn child<K: Into<Lock>>(
+    parent: &UnsignedTx,
+    owns: Ownership<'_>,
+    change: AddressPath,
+    key_of: impl Fn(AddressPath) -> Option<K>,
+    bid: Bid,
+) -> Result<UnsignedTx, BidError> {
+    let chain = parent.chain();
+    let parent_fee = sats(parent.fee()?)?;
+    let Some((change_index, path, value)) = parent.change(owns) else {
+        // Without change there is nothing that a child could spend.
+        return Err(no_change(0, 1));
+    };
+    let vout = u32::try_from(change_index).map_err(|_| BidError::OutOfRange)?;
+    let outpoint = OutPoint { txid: parent.id().into(), vout };
+    let coin = Coin::new(outpoint, Amount::new(value.to_sat().into()), path);
+    let child_weight = weight(1, &[CHANGE_SCRIPT]).ok_or(BidError::OutOfRange)?;
+    let total_weight = parent.weight().and_then(|size| size.0.checked_add(child_weight.0));
+    let total_weight = super::WeightUnits(total_weight.ok_or(BidError::OutOfRange)?);
+    // Nodes demand the relay rate for the child's own size, plus the fee of an earlier child that
+    // it replaces.
+    let relayed = fee(child_weight, chain.relay_rate).ok_or(BidError::OutOfRange)?;
+    let replaced = bid.replaced.map_or(Ok(0), sats)?;
+    let least = relayed.checked_add(replaced).ok_or(BidError::OutOfRange)?;
+    let fee_at_rate =
+        fee(total_weight, bid.rate).ok_or(BidError::OutOfRange)?.saturating_sub(parent_fee);
+    let most = sats(bid.cap).unwrap_or(chain.max_money).saturating_sub(parent_fee);
+    if least > most {
+        let least = least.checked_add(parent_fee).ok_or(BidError::OutOfRange)?;
+        return Err(BidError::OverCap { least: Amount::new(least.into()), cap: bid.cap });
+    }
+    return_to_wallet(chain, &[coin], change, &key_of, fee_at_rate.clamp(least, most))
+}
+
+fn return_to_wallet<K: Into<Lock>>(
+    chain: &'static Chain,
+    coins: &[Coin],
+    change: AddressPath,
+    key_of: &impl Fn(AddressPath) -> Option<K>,
+    fee: u64,
+) -> Result<UnsignedTx, BidError> {
+    let script = lock(key_of, change)?.destination(chain).map_err(BuildError::Key)?.script();
+    Ok(build_with(chain, coins, vec![remainder(chain, coins, script, fee)?], key_of)?)
+}
+
+/// The output that gets everything of these UTXOs, less the fee.
+pub(super) fn remainder(
+    chain: &Chain,
+    coins: &[Coin],
+    script: ScriptBuf,
+    fee: u64,
+) -> Result<TxOut, BidError> {
+    let sum = sats(total(coins).ok_or(BidError::OutOfRange)?)?;
+    let dust = dust_limit(chain, &script).ok_or(BidError::OutOfRange)?;
+    let remaining = sum.checked_sub(fee).filter(|remaining| *remaining >= dust);
+    let remaining = remaining.ok_or_else(|| no_change(sum, fee.saturating_add(dust)))?;
+    Ok(TxOut { value: Sats::from_sat(remaining), script_pubkey: script })
 }

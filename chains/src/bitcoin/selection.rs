@@ -2,10 +2,9 @@
 
 use super::{
     Chain, Destination, SatPerKvb,
-    fee::{MAX_STANDARD, TAPROOT_OUTPUT, WeightUnits, dust_limit, fee, weight_with},
-    search,
+    fee::{MAX_STANDARD, WeightUnits, amount, dust_limit, fee, weight_with},
 };
-use std::collections::BTreeMap;
+use std::{cmp::Reverse, collections::BTreeMap};
 use strongroom_domain::{
     Amount,
     wallet::{Coin, OutPoint},
@@ -31,9 +30,6 @@ pub struct Request<'a> {
     /// UTXOs that must be spent. If an earlier payment of the account was cancelled, an output of
     /// that cancellation is among them. So if the payment took effect after all, this one is invalid.
     pub keep: &'a [Coin],
-    /// The fee of a replaced attempt, or `None` for a first one. The new fee must be higher by at
-    /// least the relay rate for its own size (BIP 125, rule 4).
-    pub replaced_fee: Option<Amount>,
 }
 
 /// The selected UTXOs. `inputs = amount + change + fee`, or `inputs = amount + change` if the
@@ -68,34 +64,50 @@ pub enum SelectionError {
     OutOfRange,
 }
 
-/// Selects a set that needs no change, if branch and bound finds one, and otherwise the largest
-/// UTXOs first.
+/// Adds UTXOs until they are enough, the largest first. Change below the dust limit goes to the fee. If that
+/// exceeds the cap, adds another UTXO, so that the change becomes large enough.
 pub fn select(request: &Request<'_>) -> Result<Plan, SelectionError> {
     let goal = Goal::of(request)?;
-    let keep: BTreeMap<&OutPoint, &Coin> =
+    let mut inputs: BTreeMap<&OutPoint, &Coin> =
         request.keep.iter().map(|coin| (&coin.outpoint, coin)).collect();
-    // Removes duplicates, and sorts by outpoint.
-    let others = request.coins.iter().filter(|coin| !keep.contains_key(&coin.outpoint));
-    let free: BTreeMap<&OutPoint, &Coin> = others.map(|coin| (&coin.outpoint, coin)).collect();
-    let mut free: Vec<(u64, &Coin)> = free
-        .into_values()
-        .map(|coin| Ok((goal.units(coin.amount)?, coin)))
-        .collect::<Result<_, _>>()?;
-    // If the amount includes the fee, the payee bears the cost of each input.
-    free.retain(|(units, _)| {
-        request.includes_fee || search::worth_spending(*units, request.input, request.rate)
-    });
-    free.sort_by(|(a_units, a), (b_units, b)| {
-        b_units.cmp(a_units).then(a.outpoint.cmp(&b.outpoint))
-    });
-    let keep: Vec<(u64, &Coin)> = keep
-        .into_values()
-        .map(|coin| Ok((goal.units(coin.amount)?, coin)))
-        .collect::<Result<_, _>>()?;
-    if let Some(plan) = goal.without_change(&keep, &free)? {
-        return Ok(plan);
+    let mut candidates = candidates(request).into_iter();
+    let mut refusal = None;
+    loop {
+        let mut amounts = inputs.values().map(|coin| coin.amount);
+        let available = amounts.try_fold(Amount::ZERO, Amount::checked_add);
+        let available = available.ok_or(SelectionError::OutOfRange)?;
+        let sum = units(request.chain, available)?;
+        let needed = goal.needed(inputs.len(), sum)?;
+        if sum >= needed && !inputs.is_empty() {
+            let (change, fee) = goal.change_and_fee(inputs.len(), sum)?;
+            if amount(fee) <= request.fee_cap {
+                goal.check_dust(fee)?;
+                let inputs = inputs.into_values().cloned().collect();
+                return Ok(Plan { inputs, change: change.map(amount), fee: amount(fee) });
+            }
+            let over = SelectionError::FeeOverCap { fee: amount(fee), cap: request.fee_cap };
+            if change.is_some() {
+                return Err(refusal.unwrap_or(over));
+            }
+            refusal.get_or_insert(over);
+        }
+        let Some(coin) = candidates.next() else {
+            let needed = amount(needed);
+            return Err(refusal.unwrap_or(SelectionError::Insufficient { available, needed }));
+        };
+        inputs.insert(&coin.outpoint, coin);
     }
-    goal.largest_first(&keep, &free)
+}
+
+/// The UTXOs that are worth more than it costs to spend them, the largest first.
+fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Coin> {
+    // A rate is for 1000 virtual bytes, which are 4000 weight units.
+    let cost = amount(request.input.0.saturating_mul(request.rate.0) / 4_000);
+    // If the amount includes the fee, the payee bears the cost of each input.
+    let is_worth = |coin: &&Coin| request.includes_fee || coin.amount > cost;
+    let mut coins: Vec<&Coin> = request.coins.iter().filter(is_worth).collect();
+    coins.sort_by_key(|coin| (Reverse(coin.amount), &coin.outpoint));
+    coins
 }
 
 /// A request in base units.
@@ -104,8 +116,7 @@ struct Goal<'a> {
     amount: u64,
     /// The dust limit of the payment.
     least_payment: u64,
-    fee_cap: u64,
-    replaced_fee: Option<u64>,
+
     /// The script lengths of the payment and the change.
     scripts: [usize; 2],
     least_change: u64,
@@ -130,9 +141,6 @@ impl<'a> Goal<'a> {
             request,
             amount,
             least_payment,
-            // A cap above the total supply has no effect.
-            fee_cap: units(request.chain, request.fee_cap).unwrap_or(request.chain.max_money),
-            replaced_fee: request.replaced_fee.map(|f| units(request.chain, f)).transpose()?,
             scripts: [script.len(), change.len()],
             least_change: dust_limit(request.chain, &change).ok_or(SelectionError::OutOfRange)?,
         };
@@ -147,13 +155,7 @@ impl<'a> Goal<'a> {
         if arrives >= self.least_payment {
             return Ok(());
         }
-        let amount = Amount::new(arrives.into());
-        let least = Amount::new(self.least_payment.into());
-        Err(SelectionError::Dust { amount, least })
-    }
-
-    fn units(&self, amount: Amount) -> Result<u64, SelectionError> {
-        units(self.request.chain, amount)
+        Err(SelectionError::Dust { amount: amount(arrives), least: amount(self.least_payment) })
     }
 
     /// The minimum fee for this number of inputs, with or without change.
@@ -164,86 +166,7 @@ impl<'a> Goal<'a> {
         if weight > MAX_STANDARD || inputs > self.request.most_inputs {
             return Err(SelectionError::TooLarge);
         }
-        let by_rate = fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)?;
-        let floor = match self.replaced_fee {
-            None => 0,
-            Some(replaced) => fee(weight, self.request.chain.relay_rate)
-                .and_then(|step| step.checked_add(replaced))
-                .ok_or(SelectionError::OutOfRange)?,
-        };
-        Ok(by_rate.max(floor))
-    }
-
-    /// Searches for UTXOs that cover the amount and its fee, and hardly more.
-    fn without_change(
-        &self,
-        keep: &[(u64, &Coin)],
-        free: &[(u64, &Coin)],
-    ) -> Result<Option<Plan>, SelectionError> {
-        // The minimum fee of a replacement depends on its final size, which the search doesn't
-        // support. An amount that includes the fee needs no UTXOs for it.
-        if self.replaced_fee.is_some() || self.request.includes_fee {
-            return Ok(None);
-        }
-        let input = self.request.input;
-        let payment = &self.scripts[..1];
-        let Some(base) = weight_with(input, keep.len(), payment) else { return Ok(None) };
-        // The cost of a change output now, and of spending it later. Up to this much may go to the
-        // fee instead.
-        let change_weight = WeightUnits(TAPROOT_OUTPUT.0.saturating_add(input.0));
-        let spare = fee(change_weight, self.request.rate).ok_or(SelectionError::OutOfRange)?;
-        let weights = search::Weights { base, input };
-        let target =
-            search::Target::new(self.amount, total(keep)?, &weights, spare, self.request.rate);
-        let Some(target) = target else { return Ok(None) };
-        let amounts: Vec<u64> = free.iter().map(|(units, _)| *units).collect();
-        let Some(chosen) = search::branch_and_bound(&amounts, &target) else { return Ok(None) };
-        let mut inputs = keep.to_vec();
-        inputs.extend(chosen.iter().filter_map(|index| free.get(*index).copied()));
-        let sum = total(&inputs)?;
-        let least = match self.least_fee(inputs.len(), false) {
-            // With change, fewer UTXOs may be enough.
-            Err(SelectionError::TooLarge) => return Ok(None),
-            least => least?,
-        };
-        let left =
-            sum.checked_sub(self.amount).filter(|left| (least..=self.fee_cap).contains(left));
-        Ok(left.map(|left| plan(inputs, None, left)))
-    }
-
-    /// Adds UTXOs until they are enough. Change below the dust limit goes to the fee. If that
-    /// exceeds the cap, adds another UTXO, so that the change becomes large enough.
-    fn largest_first(
-        &self,
-        keep: &[(u64, &Coin)],
-        others: &[(u64, &Coin)],
-    ) -> Result<Plan, SelectionError> {
-        let mut inputs = keep.to_vec();
-        let mut more = others.iter();
-        let mut refusal = None;
-        loop {
-            let sum = total(&inputs)?;
-            let needed = self.needed(inputs.len(), sum)?;
-            if sum >= needed && !inputs.is_empty() {
-                let (change, fee) = self.change_and_fee(inputs.len(), sum)?;
-                if fee <= self.fee_cap {
-                    self.check_dust(fee)?;
-                    return Ok(plan(inputs, change, fee));
-                }
-                let cap = self.request.fee_cap;
-                let over = SelectionError::FeeOverCap { fee: Amount::new(fee.into()), cap };
-                if change.is_some() {
-                    return Err(refusal.unwrap_or(over));
-                }
-                refusal.get_or_insert(over);
-            }
-            let Some(coin) = more.next() else {
-                let available = Amount::new(sum.into());
-                let needed = Amount::new(needed.into());
-                return Err(refusal.unwrap_or(SelectionError::Insufficient { available, needed }));
-            };
-            inputs.push(*coin);
-        }
+        fee(weight, self.request.rate).ok_or(SelectionError::OutOfRange)
     }
 
     /// The amount that this number of UTXOs with this sum must reach.
@@ -275,19 +198,6 @@ impl<'a> Goal<'a> {
         let change = rest.checked_sub(with_change).filter(|change| *change >= self.least_change);
         Ok(if change.is_some() { (change, with_change) } else { (None, rest) })
     }
-}
-
-fn plan(inputs: Vec<(u64, &Coin)>, change: Option<u64>, fee: u64) -> Plan {
-    let mut inputs: Vec<Coin> = inputs.into_iter().map(|(_, coin)| coin.clone()).collect();
-    inputs.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
-    Plan { inputs, change: change.map(|c| Amount::new(c.into())), fee: Amount::new(fee.into()) }
-}
-
-fn total(coins: &[(u64, &Coin)]) -> Result<u64, SelectionError> {
-    coins
-        .iter()
-        .try_fold(0u64, |sum, (units, _)| sum.checked_add(*units))
-        .ok_or(SelectionError::OutOfRange)
 }
 
 /// Converts an amount to base units. Fails above the network's total supply.

@@ -1,9 +1,17 @@
 //! Reads signed transactions, ours and others', without checking signatures, because nodes have
 //! done that.
+//!
+//! Also adds signatures to an unsigned transaction, after verifying each.
 
-use super::{Chain, address_of_script, cash, outpoint};
-use crate::{TransactionError, family::bad};
-use bitcoin::{Transaction, TxIn, Witness, consensus::encode, ecdsa};
+use super::{Chain, DecodeError, UnsignedTx, address_of_script, cash, fee::amount, outpoint};
+use crate::{SignedTx, TransactionError, family::bad, frost};
+use bitcoin::{
+    Transaction, TxIn, TxOut, Witness,
+    consensus::encode,
+    ecdsa,
+    hashes::Hash,
+    sighash::{Prevouts, SighashCache, TapSighashType},
+};
 use strongroom_domain::{
     Address, Amount, Branch, Bytes,
     wallet::{Coin, Holding, OutPoint},
@@ -19,38 +27,29 @@ pub struct SignedView {
     pub pays: Vec<(Option<Address>, Amount)>,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a canonical transaction (BIP 144): {reason}")]
-pub struct NotATransaction {
-    reason: String,
-}
-
 /// Reads the bytes of a transaction on the network.
-pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, NotATransaction> {
-    let refuse = |reason: &dyn ToString| NotATransaction { reason: reason.to_string() };
+pub fn decode_signed(chain: &Chain, raw: &[u8]) -> Result<SignedView, TransactionError> {
+    let refuse = |reason: &dyn std::fmt::Display| {
+        bad(format!("not a canonical transaction (BIP 144): {reason}"))
+    };
     let transaction: Transaction = encode::deserialize(raw).map_err(|error| refuse(&error))?;
     if encode::serialize(&transaction) != raw {
         return Err(refuse(&"it is not in the canonical encoding"));
     }
     let address = |script: &bitcoin::Script| address_of_script(chain, script.as_bytes());
-    Ok(SignedView {
-        id: transaction.compute_txid().to_string(),
-        spends: transaction
-            .input
-            .iter()
-            .map(|input| outpoint::from_bitcoin(input.previous_output))
-            .collect(),
-        pays: transaction
-            .output
-            .iter()
-            .map(|paid| (address(&paid.script_pubkey), Amount::new(paid.value.to_sat().into())))
-            .collect(),
-    })
+    let spends =
+        transaction.input.iter().map(|input| outpoint::from_bitcoin(input.previous_output));
+    let pays = transaction
+        .output
+        .iter()
+        .map(|paid| (address(&paid.script_pubkey), amount(paid.value.to_sat())));
+    let id = transaction.compute_txid().to_string();
+    Ok(SignedView { id, spends: spends.collect(), pays: pays.collect() })
 }
 
 /// The outputs to the wallet's change address.
 pub(super) fn change(holding: &Holding, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
-    let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice()).map_err(bad)?;
+    let signed = decode_signed(Chain::of(holding.network)?, raw.as_slice())?;
     let coin = |(vout, (address, amount)): (u32, (Option<Address>, Amount))| {
         let path = holding.addresses.get(&address?)?.path;
         let outpoint = OutPoint { txid: signed.id.as_str().into(), vout };
@@ -97,4 +96,76 @@ fn witness_signatures(witness: &Witness) -> Option<Vec<[u8; 64]>> {
         }
     });
     each.collect()
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum AssembleError {
+    #[error("{actual} signatures for {expected} inputs")]
+    Count { actual: usize, expected: usize },
+    /// The signature is another key's, or for another message.
+    #[error("the signature of input {input} does not verify under its key")]
+    BadSignature { input: usize },
+    #[error("the bytes are not this transaction with one valid signature for each input")]
+    NotThisTransaction,
+    #[error(transparent)]
+    Decode(#[from] DecodeError),
+}
+
+impl UnsignedTx {
+    /// The hash that each input's key signs, in the inputs' order: BIP 341, "Common signature
+    /// message", with the default sighash, which covers all inputs with their amounts and scripts,
+    /// and all outputs. On Bitcoin Cash see `cash.rs`.
+    pub(super) fn digests(&self) -> Result<Vec<[u8; 32]>, DecodeError> {
+        if self.chain.cash {
+            return cash::digests(self);
+        }
+        let coins: Vec<&TxOut> = self.spent.iter().map(|(coin, _)| coin).collect();
+        let prevouts = Prevouts::All(&coins);
+        let mut cache = SighashCache::new(&self.psbt.unsigned_tx);
+        (0..coins.len())
+            .map(|input| {
+                cache
+                    .taproot_key_spend_signature_hash(input, &prevouts, TapSighashType::Default)
+                    .map(Hash::to_byte_array)
+                    .map_err(|_| DecodeError::Incomplete { input })
+            })
+            .collect()
+    }
+
+    /// Adds one signature to each input, after verifying it: BIP 340, or ECDSA on Bitcoin Cash.
+    pub fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, AssembleError> {
+        let digests = self.digests()?;
+        if signatures.len() != digests.len() {
+            return Err(AssembleError::Count { actual: signatures.len(), expected: digests.len() });
+        }
+        let mut signed = self.psbt.unsigned_tx.clone();
+        for (input, (digest, signature)) in digests.iter().zip(signatures).enumerate() {
+            let refuse = || AssembleError::BadSignature { input };
+            let signed_input = signed.input.get_mut(input).ok_or_else(refuse)?;
+            if self.chain.cash {
+                let fields = self.psbt.inputs.get(input).ok_or_else(refuse)?;
+                let script = cash::unlock(fields, digest, signature);
+                signed_input.script_sig = script.ok_or_else(refuse)?;
+                continue;
+            }
+            let (_, destination) = self.spent.get(input).ok_or_else(refuse)?;
+            let key = destination.output_key().ok_or_else(refuse)?;
+            frost::verify(&key, digest, signature).map_err(|_| refuse())?;
+            signed_input.witness = Witness::from_slice(&[signature]);
+        }
+        Ok(SignedTx::from(&signed))
+    }
+
+    /// Checks that `raw` is this transaction, and verifies all its signatures.
+    pub fn check_signed(&self, raw: &Bytes) -> Result<SignedTx, AssembleError> {
+        let refuse = || AssembleError::NotThisTransaction;
+        let signed = self.assemble(&signatures(raw).ok_or_else(refuse)?)?;
+        if signed.raw == *raw { Ok(signed) } else { Err(refuse()) }
+    }
+}
+
+impl From<&Transaction> for SignedTx {
+    fn from(signed: &Transaction) -> Self {
+        Self { id: signed.compute_txid().to_string(), raw: encode::serialize(signed).into() }
+    }
 }

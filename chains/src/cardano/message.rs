@@ -22,44 +22,29 @@ impl Messages for Cardano {
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let address = self.message(sender, text)?.address;
-        let protocol = sender.key.plan.protocol;
-        let key = sender.key.public_key.as_slice();
-        let (child_key, _) = address::spending_key(protocol, key, sender.from).map_err(bad)?;
-        let header = header(sender.network, &address)?;
-        let assembled = encode_signature(&header, text, &child_key, signature).map_err(bad)?;
-        self.check_message(sender.network, &address, text, &assembled)?;
-        Ok(assembled)
+    fn spellings(&self, sender: Sender<'_>, text: &str, signature: &[u8; 64]) -> Vec<String> {
+        let spelling = || {
+            let protocol = sender.key.plan.protocol;
+            let key = sender.key.public_key.as_slice();
+            let (child_key, _) = address::spending_key(protocol, key, sender.from).ok()?;
+            let address = address::at(sender.network, protocol, key, sender.from).ok()?;
+            encode_signature(&header(sender.network, &address).ok()?, text, &child_key, signature)
+                .ok()
+        };
+        spelling().into_iter().collect()
     }
 
-    fn check_message(
-        &self,
-        network: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
-        let header = header(network, address)?;
-        let is_valid = key_and_signature(signature).is_some_and(|(key, signature_bytes)| {
-            let expected = encode_signature(&header, text, &key, &signature_bytes);
-            let message = bytes_to_sign(&header, text);
-            expected.is_ok_and(|expected| expected == signature)
-                && message.is_ok_and(|message| {
-                    TokenPublic::Ed25519(key).verifies(&message, &signature_bytes)
-                })
-                && address::belongs_to(network, address, &key)
-        });
-        if is_valid {
-            Ok(())
-        } else {
-            Err(TransactionError(format!("this is not the signature of {address} for this text")))
-        }
+    fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
+        let Ok(header) = header(network, address) else { return false };
+        let Ok(message) = bytes_to_sign(&header, text) else { return false };
+        let Some((key, signed)) = key_and_signature(signature) else { return false };
+        encode_signature(&header, text, &key, &signed).is_ok_and(|expected| expected == signature)
+            && TokenPublic::Ed25519(key).verifies(&message, &signed)
+            && address::belongs_to(network, address, &key)
+    }
+
+    fn message_standard(&self) -> &'static str {
+        "CIP-8"
     }
 }
 

@@ -8,32 +8,30 @@
 
 mod address;
 mod message;
-mod network;
+mod output;
 mod plan;
-mod signed;
 #[cfg(test)]
 pub(crate) mod tests;
 mod token;
 mod transaction;
 
-pub use address::has_script;
-pub use network::Chain;
+pub use address::{Chain, has_script};
 pub use plan::Quote;
 pub use token::asset_named;
 
 use crate::{
-    AddressError, Context, Decoded, Estimate, Family, KeyAddressError, KeyError, Payer, Payment,
-    PlanError, Planned, Sender, SignedTx, SigningPayload, Stuck, TransactionError, bitcoin::CHANGE,
-    family::bad,
+    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payment, Sender, SignedTx,
+    SigningPayload, TokenPublic, TransactionError,
+    bitcoin::CHANGE,
+    family::{bad, check_count},
 };
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, Spends, Sums, TokenId,
-    key::{ActiveKey, Protocol},
-    transfer::TransferRequest,
-    wallet::{Coin, SingleUse, Tier},
+    Address, AddressPath, Amount, Asset, Branch, Bytes, Network, Sums, TokenId,
+    key::Protocol,
+    wallet::{Coin, OutPoint, SingleUse, Tier},
 };
-use transaction::Transaction;
+use transaction::{Output, Transaction};
 
 /// Cardano and its test networks.
 #[derive(Clone, Copy, Debug)]
@@ -82,7 +80,39 @@ impl Family for Cardano {
     }
 
     fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-        decode(context, unsigned)
+        let chain = Chain::of(context.holding.network)?;
+        let transaction = Transaction::parse(unsigned.as_slice())?;
+        let reserved = reserved(context)?;
+        let spent = transaction.inputs.iter().map(|input| {
+            let outpoint = input.outpoint();
+            let unknown =
+                || bad(format!("it spends {outpoint}, which isn't reserved for the transfer"));
+            reserved.get(input).copied().ok_or_else(unknown)
+        });
+        let spent: Vec<&Coin> = spent.collect::<Result<_, _>>()?;
+        let Paid { payments, coins_with_tokens, total } = Paid::of(context, chain, &transaction)?;
+        let spent_amounts =
+            spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
+        if add_up(spent_amounts)? != total {
+            return Err(bad("it pays more or less than the log's UTXOs have"));
+        }
+        let cost = Amount::new(transaction.fee.into()).checked_add(coins_with_tokens);
+        let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
+        let expires = transaction.ttl.map(time_of).transpose()?;
+        if expires.is_none() && context.holding.tier != Tier::Cold {
+            return Err(bad("it never expires, which only a cold wallet's transactions may"));
+        }
+        let takes =
+            spent.iter().map(|coin| (SingleUse::Output(coin.outpoint.clone()), coin.amount));
+        Ok(Decoded {
+            payments,
+            cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,
+            takes: takes.collect(),
+            expires,
+            sign: sign(context, &spent, &transaction)?,
+            id: Some(hex::encode(transaction.id()?)),
+            ..Decoded::default()
+        })
     }
 
     fn assemble(
@@ -91,38 +121,20 @@ impl Family for Cardano {
         unsigned: &Bytes,
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
-        signed::assemble(unsigned, signatures)
+        let transaction = Transaction::parse(unsigned.as_slice())?;
+        check_count(signatures, transaction.keys.len())?;
+        let id = transaction.id()?;
+        let is_valid = |(key, signature): (&[u8; 32], &[u8; 64])| {
+            TokenPublic::Ed25519(*key).verifies(&id, signature)
+        };
+        if !transaction.keys.iter().zip(signatures).all(is_valid) {
+            return Err(bad("a signature does not verify under the key of the address that pays"));
+        }
+        Ok(SignedTx { id: hex::encode(id), raw: transaction.encode(signatures)?.into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         Transaction::parse_signed(raw.as_slice()).ok().map(|(_, signatures)| signatures)
-    }
-
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        plan::first(payer, request, &quote.read()?)
-    }
-
-    fn replace(
-        &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        plan::next(context, stuck, &quote.read()?)
-    }
-
-    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::Quote) -> Option<Amount> {
-        plan::sweep_fee(inputs, &quote.read().ok()?)
-    }
-
-    fn max_sweep_inputs(&self, _: &ActiveKey) -> usize {
-        plan::MAX_INPUTS
     }
 
     fn change_path(&self) -> Option<AddressPath> {
@@ -130,12 +142,19 @@ impl Family for Cardano {
     }
 
     fn change(&self, context: &Context<'_>, raw: &Bytes) -> Result<Vec<Coin>, TransactionError> {
-        signed::change(context, raw)
-    }
-
-    /// The address says whether a script spends what it gets.
-    fn has_contracts(&self) -> bool {
-        true
+        let network = context.holding.network;
+        let (transaction, _) = Transaction::parse_signed(raw.as_slice())?;
+        let Some((own, _)) = context.holding.address_at(CHANGE) else { return Ok(Vec::new()) };
+        let own = address::parse(network, own.as_str()).map_err(bad)?;
+        let txid: Arc<str> = hex::encode(transaction.id()?).into();
+        let outputs = (0..).zip(&transaction.outputs).filter(|(_, output)| output.to == own);
+        let coin = |(vout, output): (u32, &Output)| {
+            let outpoint = OutPoint { txid: txid.clone(), vout };
+            let amount = Amount::new(output.coins.into());
+            let tokens = output::tokens(context, output)?;
+            Ok(Coin { outpoint, amount, tokens, path: CHANGE })
+        };
+        outputs.map(coin).collect()
     }
 }
 
@@ -148,43 +167,6 @@ fn reserved<'a>(
         transfers.filter(|(id, _)| context.transfer.is_none_or(|transfer| transfer == **id));
     let coins = matching.flat_map(|(_, coins)| coins.values());
     Ok(coins.filter_map(|coin| Some((transaction::Input::of(&coin.outpoint)?, coin))).collect())
-}
-
-fn decode(context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-    let chain = Chain::of(context.holding.network)?;
-    let transaction = Transaction::parse(unsigned.as_slice())?;
-    let reserved = reserved(context)?;
-    let spent = transaction.inputs.iter().map(|input| {
-        let outpoint = input.outpoint();
-        let unknown =
-            || bad(format!("it spends {outpoint}, which isn't reserved for the transfer"));
-        reserved.get(input).copied().ok_or_else(unknown)
-    });
-    let spent: Vec<&Coin> = spent.collect::<Result<_, _>>()?;
-    let Paid { payments, coins_with_tokens, total } = Paid::of(context, chain, &transaction)?;
-    let spent_amounts =
-        spent.iter().flat_map(|coin| coin.sums(context.holding.network.native_asset()));
-    if add_up(spent_amounts)? != total {
-        return Err(bad("it pays more or less than the log's UTXOs have"));
-    }
-    let cost = Amount::new(transaction.fee.into()).checked_add(coins_with_tokens);
-    let time_of = |slot| chain.time_of(slot).ok_or_else(|| bad("it expired years ago"));
-    let expires = transaction.ttl.map(time_of).transpose()?;
-    if expires.is_none() && context.holding.tier != Tier::Cold {
-        return Err(bad("it never expires, which only a cold wallet's transactions may"));
-    }
-    let takes = spent.iter().map(|coin| (SingleUse::Output(coin.outpoint.clone()), coin.amount));
-    Ok(Decoded {
-        payments,
-        cost: cost.ok_or_else(|| bad("its cost is above 2^128 lovelace"))?,
-        lost_if_failed: Amount::ZERO,
-        takes: takes.collect(),
-        // No child can pay for this transaction, because nodes look at each one's own fee.
-        change: BTreeMap::new(),
-        expires,
-        sign: sign(context, &spent, &transaction)?,
-        id: Some(hex::encode(transaction.id()?)),
-    })
 }
 
 /// What each key signs. Refuses other keys than those of the spent outputs.
@@ -227,8 +209,8 @@ impl Paid {
         let mut has_change = false;
         let mut total = vec![(native, Amount::new(transaction.fee.into()))];
         for output in &transaction.outputs {
-            let to = signed::payee(chain, output)?;
-            let tokens = signed::tokens(context, output)?;
+            let to = output::payee(chain, output)?;
+            let tokens = output::tokens(context, output)?;
             let coins = Amount::new(output.coins.into());
             total.push((native, coins));
             total.extend(tokens.clone());

@@ -5,20 +5,19 @@
 //! another UTXO is added. A payment of tokens takes ADA along, which counts as a part of its fee.
 
 use super::{
-    Chain, address,
+    Cardano, Chain, address,
     token::{Unit, unit_of},
     transaction::{Bundle, Input, MAX_BYTES, Output, Transaction},
 };
 use crate::{
-    Context, Payer, PlanError, Planned, Stuck, TransactionError, bitcoin::CHANGE, family::bad,
-    plan::Utxos,
+    Context, Estimate, Payer, PlanError, Planned, Planner, Stuck, TransactionError,
+    bitcoin::CHANGE, family::bad, plan::Utxos,
 };
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Intent, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
-    transfer::{ReturnPurpose, TransferRequest},
+    transfer::TransferRequest,
     wallet::{Coin, Tier},
 };
 
@@ -41,7 +40,7 @@ pub struct Quote {
 const VALID_SLOTS: u64 = 2 * 3_600;
 
 /// The most UTXOs in a transaction. Each may need a signature of its own.
-pub(super) const MAX_INPUTS: usize = 100;
+const MAX_INPUTS: usize = 100;
 
 /// What the ledger counts for an output besides its bytes.
 const OUTPUT_OVERHEAD: u64 = 160;
@@ -53,82 +52,85 @@ const PER_OUTPUT_BYTE: u64 = 4_310;
 const SWEEP_BYTES: u64 = 400;
 const INPUT_BYTES: u64 = 140;
 
-/// Plans the first attempt.
-pub(super) fn first(
-    payer: &Payer,
-    request: &TransferRequest,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
-    let intent = &request.intent;
-    let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
-    let utxos = Utxos::of(payer, request)?;
-    let cap = lovelace(intent.fee_cap);
-    if request.is_automatic() {
-        // An internal move also moves the tokens of its UTXOs.
-        let pays = builder.pays(intent, &utxos.free)?;
-        return builder.build(&utxos.free, Some(&pays), cap, cap).map_err(PlanError::from);
-    }
-    let pays = builder.pays(intent, &[])?;
-    let mut chosen = utxos.needed_coins()?;
-    let mut others: Vec<&Coin> = utxos.free.iter().filter(|coin| !chosen.contains(coin)).collect();
-    // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
-    // because others leave more change.
-    others.sort_by_key(|coin| {
-        let token = if intent.asset.is_native() { Amount::ZERO } else { coin.of(intent.asset) };
-        (token, coin.tokens.is_empty(), coin.amount, coin.outpoint.clone())
-    });
-    loop {
-        // While there are others, small change doesn't go to the fee, because another UTXO costs less.
-        let max_lost_change = if others.is_empty() { cap } else { 0 };
-        match builder.build(&chosen, Some(&pays), cap, max_lost_change) {
-            Err(Failure::Short(reason)) => match others.pop() {
-                Some(coin) if chosen.len() < MAX_INPUTS => chosen.push(coin.clone()),
-                Some(_) => return Err(too_large()),
-                // Change of other transfers may come back.
-                None if payer
-                    .total
-                    .iter()
-                    .any(|(asset, total)| *total > payer.funds.free(*asset)) =>
-                {
-                    return Err(PlanError::NotYet(reason));
-                }
-                None => return Err(PlanError::Impossible(reason)),
-            },
-            built => return built.map_err(PlanError::from),
+impl Planner for Cardano {
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        _: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let intent = &request.intent;
+        let builder = Builder::new(&payer.key, &payer.tokens, intent.network(), payer.tier, quote)?;
+        let utxos = Utxos::of(payer, request)?;
+        let cap = lovelace(intent.fee_cap);
+        if request.is_automatic() {
+            // An internal move also moves the tokens of its UTXOs.
+            let pays = builder.pays(intent, &utxos.free)?;
+            return match builder.build(&utxos.free, Some(&pays), cap, cap) {
+                // It can't choose other UTXOs, so waiting doesn't help.
+                Err(PlanError::NotYet(reason)) => Err(PlanError::Impossible(reason)),
+                built => built,
+            };
+        }
+        let pays = builder.pays(intent, &[])?;
+        let mut chosen = utxos.needed_coins()?;
+        let mut others: Vec<&Coin> =
+            utxos.free.iter().filter(|coin| !chosen.contains(coin)).collect();
+        // `pop` takes the last one, so those with most of the token come first, and then those without tokens,
+        // because others leave more change.
+        others.sort_by_key(|coin| {
+            let token = if intent.asset.is_native() { Amount::ZERO } else { coin.of(intent.asset) };
+            (token, coin.tokens.is_empty(), coin.amount, coin.outpoint.clone())
+        });
+        let has_reserved = payer.total.iter().any(|(asset, sum)| *sum > payer.funds.free(*asset));
+        loop {
+            // While there are others, small change doesn't go to the fee, because another UTXO costs less.
+            let max_lost_change = if others.is_empty() { cap } else { 0 };
+            match builder.build(&chosen, Some(&pays), cap, max_lost_change) {
+                Err(PlanError::NotYet(reason)) => match others.pop() {
+                    Some(coin) if chosen.len() < MAX_INPUTS => chosen.push(coin.clone()),
+                    Some(_) => return Err(too_large()),
+                    // Change of other transfers may come back.
+                    None if has_reserved => return Err(PlanError::NotYet(reason)),
+                    None => return Err(PlanError::Impossible(reason)),
+                },
+                built => return built,
+            }
         }
     }
-}
 
-/// Plans an attempt that spends the same UTXOs as the earlier ones.
-pub(super) fn next(
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
-    quote: &Quote,
-) -> Result<Planned, PlanError> {
-    let request = &stuck.attempts.request;
-    let cap = lovelace(stuck.cap);
-    let intent = &request.intent;
-    let tier = context.holding.tier;
-    let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
-    let reserved = context.holding.funds.coins()?.reserved.get(&intent.transfer);
-    let coins: Vec<Coin> = reserved.into_iter().flat_map(BTreeMap::values).cloned().collect();
-    let pays = match stuck.returns {
-        None => {
-            let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };
-            Some(builder.pays(intent, moved_coins)?)
-        }
-        Some(ReturnPurpose::Cancellation) => None,
-        Some(ReturnPurpose::Child { .. }) => {
-            let reason = "nodes look at each transaction's own fee, so a child can't help";
-            return Err(PlanError::not_yet(reason));
-        }
-    };
-    let (planned, _) =
-        builder.build(&coins, pays.as_ref(), cap, cap).map_err(|failure| match failure {
-            Failure::Short(reason) => PlanError::NotYet(reason),
-            Failure::Other(no_plan) => no_plan,
-        })?;
-    Ok(planned)
+    /// Plans an attempt that spends the same UTXOs as the earlier ones.
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let request = &stuck.attempts.request;
+        let cap = lovelace(stuck.cap);
+        let intent = &request.intent;
+        let tier = context.holding.tier;
+        let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
+        let coins = stuck.reserved(context)?;
+        let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };
+        let pays = if stuck.cancels()? { None } else { Some(builder.pays(intent, moved_coins)?) };
+        Ok(builder.build(&coins, pays.as_ref(), cap, cap)?.0)
+    }
+
+    fn sweep_fee(&self, _: &ActiveKey, inputs: usize, quote: &crate::Quote) -> Option<Amount> {
+        let quote: Quote = quote.read().ok()?;
+        let inputs = u64::try_from(inputs).ok()?.checked_mul(INPUT_BYTES)?;
+        let size = inputs.checked_add(SWEEP_BYTES)?;
+        let fee = size.checked_mul(quote.per_byte)?.checked_add(quote.per_transaction)?;
+        Some(Amount::new(fee.into()))
+    }
+
+    fn max_sweep_inputs(&self, _: &ActiveKey) -> usize {
+        MAX_INPUTS
+    }
 }
 
 /// The smallest payment of coins to an address. The output of a payment of tokens gets as much in addition.
@@ -143,14 +145,6 @@ fn min_coins(output: &Output, per_byte: u64) -> Result<u64, TransactionError> {
     size.saturating_add(OUTPUT_OVERHEAD).checked_mul(per_byte).ok_or_else(too_much)
 }
 
-/// The fee of a sweep with this number of inputs. `None` on overflow.
-pub(super) fn sweep_fee(inputs: usize, quote: &Quote) -> Option<Amount> {
-    let inputs = u64::try_from(inputs).ok()?.checked_mul(INPUT_BYTES)?;
-    let size = inputs.checked_add(SWEEP_BYTES)?;
-    let fee = size.checked_mul(quote.per_byte)?.checked_add(quote.per_transaction)?;
-    Some(Amount::new(fee.into()))
-}
-
 /// An amount in lovelace. Larger ones than 2^64 are cut, because no wallet has as much.
 fn lovelace(amount: Amount) -> u64 {
     u64::try_from(amount.units()).unwrap_or(u64::MAX)
@@ -162,28 +156,6 @@ fn too_much() -> TransactionError {
 
 fn too_large() -> PlanError {
     PlanError::TooLarge("it needs more UTXOs than one transaction can spend".to_owned())
-}
-
-/// Why there is no transaction with the chosen UTXOs.
-enum Failure {
-    /// More UTXOs would help.
-    Short(String),
-    Other(PlanError),
-}
-
-impl From<TransactionError> for Failure {
-    fn from(error: TransactionError) -> Self {
-        Self::Other(PlanError::impossible(error))
-    }
-}
-
-impl From<Failure> for PlanError {
-    fn from(failure: Failure) -> Self {
-        match failure {
-            Failure::Short(reason) => Self::Impossible(reason),
-            Failure::Other(no_plan) => no_plan,
-        }
-    }
 }
 
 /// What the destination gets.
@@ -214,7 +186,7 @@ impl<'a> Builder<'a> {
         tier: Tier,
         quote: &'a Quote,
     ) -> Result<Self, PlanError> {
-        Chain::of(network).map_err(PlanError::impossible)?;
+        Chain::of(network)?;
         let protocol = key.plan.protocol;
         let key = key.public_key.as_slice();
         let change = address::at(network, protocol, key, CHANGE).map_err(PlanError::impossible)?;
@@ -224,27 +196,21 @@ impl<'a> Builder<'a> {
 
     /// What an intent pays. The tokens in `moved_coins` go to the same place.
     fn pays(&self, intent: &Intent, moved_coins: &[Coin]) -> Result<Pays, PlanError> {
-        let to = address::parse(self.network, intent.destination.as_str());
-        let to = to.map_err(PlanError::impossible)?;
-        let amount = u64::try_from(intent.amount.units());
-        let amount = amount.map_err(|_| PlanError::impossible(too_much()))?;
+        let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
+        let amount = u64::try_from(intent.amount.units()).map_err(|_| too_much())?;
         let includes_fee = intent.includes_fee;
         if intent.asset.is_native() {
-            let (_, tokens) = self.sums(moved_coins).map_err(PlanError::impossible)?;
+            let (_, tokens) = self.sums(moved_coins)?;
             let output = Output { to, coins: amount, tokens };
             return Ok(Pays { output, includes_fee, coins_with_token: 0 });
         }
-        let unit = unit_of(self.tokens, intent.asset).map_err(PlanError::impossible)?;
+        let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder that takes as many bytes as the real amount of coins.
         let coins = u32::MAX.into();
         let output = Output { to, coins, tokens: [(unit, amount)].into() };
-        let coins_with_token =
-            min_coins(&output, self.quote.per_output_byte).map_err(PlanError::impossible)?;
-        Ok(Pays {
-            output: Output { coins: coins_with_token, ..output },
-            includes_fee,
-            coins_with_token,
-        })
+        let coins_with_token = min_coins(&output, self.quote.per_output_byte)?;
+        let output = Output { coins: coins_with_token, ..output };
+        Ok(Pays { output, includes_fee, coins_with_token })
     }
 
     /// What UTXOs have together.
@@ -266,14 +232,15 @@ impl<'a> Builder<'a> {
     }
 
     /// Builds the transaction that spends all these UTXOs. Without `pays`, everything returns to the wallet.
-    /// Change that is too small goes to the fee, up to `max_lost_change`.
+    /// Change that is too small goes to the fee, up to `max_lost_change`. Fails with [`PlanError::NotYet`] only if
+    /// more UTXOs would help.
     fn build(
         &self,
         coins: &[Coin],
         pays: Option<&Pays>,
         cap: u64,
         max_lost_change: u64,
-    ) -> Result<(Planned, Spends), Failure> {
+    ) -> Result<(Planned, Spends), PlanError> {
         let (left, tokens) = self.sums(coins)?;
         let (left, tokens) = match pays {
             None => (left, tokens),
@@ -292,16 +259,16 @@ impl<'a> Builder<'a> {
         let cost = transaction.fee.checked_add(coins_with_token).ok_or_else(too_much)?;
         if cost > cap {
             let reason = format!("it costs {cost} lovelace, above the cap of {cap}");
-            return Err(Failure::Other(PlanError::AboveFeeCap(reason)));
+            return Err(PlanError::AboveFeeCap(reason));
         }
         let unsigned = transaction.unsigned()?.into();
         let fee = Amount::new(cost.into());
         let spends = coins.iter().map(|coin| coin.outpoint.clone()).collect();
-        Ok((Planned { unsigned, fee }, Spends::Coins(spends)))
+        Ok((Planned { unsigned, fee }, Spends::Utxos(spends)))
     }
 
     /// A transaction without a fee and without change.
-    fn draft(&self, coins: &[Coin], outputs: Vec<Output>) -> Result<Transaction, Failure> {
+    fn draft(&self, coins: &[Coin], outputs: Vec<Output>) -> Result<Transaction, PlanError> {
         let inputs = coins.iter().map(|coin| Input::of(&coin.outpoint)).collect::<Option<Vec<_>>>();
         let mut inputs =
             inputs.ok_or_else(|| bad("the id of a UTXO's transaction has 32 bytes"))?;
@@ -320,10 +287,10 @@ impl<'a> Builder<'a> {
     }
 
     /// The lowest fee that nodes accept.
-    fn fee(&self, transaction: &Transaction) -> Result<u64, Failure> {
+    fn fee(&self, transaction: &Transaction) -> Result<u64, PlanError> {
         let size = transaction.unsigned()?.len();
         if size > MAX_BYTES {
-            return Err(Failure::Other(too_large()));
+            return Err(too_large());
         }
         let Quote { per_byte, per_transaction, .. } = *self.quote;
         let size = u64::try_from(size).unwrap_or(u64::MAX);
@@ -337,34 +304,34 @@ impl<'a> Builder<'a> {
         draft: Transaction,
         change: Output,
         max_lost_change: u64,
-    ) -> Result<Transaction, Failure> {
+    ) -> Result<Transaction, PlanError> {
         let left = change.coins;
-        let with_change = add_output(&draft, change);
-        let fee = self.fee(&with_change)?;
-        if let Some(transaction) = self.subtract_fee(&with_change, fee)? {
-            return Ok(transaction);
+        let has_tokens = !change.tokens.is_empty();
+        let minimum = min_coins(&change, self.quote.per_output_byte)?;
+        let fee = self.fee(&add_output(&draft, change.clone()))?;
+        if let Some(coins) = left.checked_sub(fee).filter(|coins| *coins >= minimum) {
+            return Ok(Transaction { fee, ..add_output(&draft, Output { coins, ..change }) });
         }
-        let has_tokens = with_change.outputs.last().is_some_and(|change| !change.tokens.is_empty());
         let min_fee = self.fee(&draft)?;
         if has_tokens || draft.outputs.is_empty() || left < min_fee || left > max_lost_change {
             let reason = format!(
                 "the UTXOs have {left} lovelace more than the payment, too little for the fee and \
                  for what the change must have"
             );
-            return Err(Failure::Short(reason));
+            return Err(PlanError::NotYet(reason));
         }
         Ok(Transaction { fee: left, ..draft })
     }
 
     /// Takes the fee out of the payment. The change belongs to others, so it stays as it is.
-    fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, Failure> {
+    fn out_of_payment(&self, draft: Transaction, change: Output) -> Result<Transaction, PlanError> {
         let transaction = if change.coins == 0 && change.tokens.is_empty() {
             draft
         } else if change.coins >= min_coins(&change, self.quote.per_output_byte)? {
             add_output(&draft, change)
         } else {
             let reason = "the change would have less than an output must have";
-            return Err(Failure::Short(reason.to_owned()));
+            return Err(PlanError::NotYet(reason.to_owned()));
         };
         let fee = self.fee(&transaction)?;
         let mut outputs = transaction.outputs;
@@ -374,26 +341,10 @@ impl<'a> Builder<'a> {
             payment.coins = arrives.filter(|arrives| *arrives >= min_coins).ok_or_else(|| {
                 let reason =
                     format!("after a fee of {fee}, less than {min_coins} lovelace would arrive");
-                Failure::Other(PlanError::Impossible(reason))
+                PlanError::Impossible(reason)
             })?;
         }
         Ok(Transaction { outputs, fee, ..transaction })
-    }
-
-    /// The same transaction with this fee out of its last output. `None` if too little would be left there.
-    fn subtract_fee(
-        &self,
-        transaction: &Transaction,
-        fee: u64,
-    ) -> Result<Option<Transaction>, Failure> {
-        let mut outputs = transaction.outputs.clone();
-        let Some(last) = outputs.last_mut() else { return Ok(None) };
-        let minimum = min_coins(last, self.quote.per_output_byte)?;
-        match last.coins.checked_sub(fee) {
-            Some(remaining) if remaining >= minimum => last.coins = remaining,
-            _ => return Ok(None),
-        }
-        Ok(Some(Transaction { outputs, fee, ..transaction.clone() }))
     }
 }
 
@@ -407,8 +358,8 @@ fn subtract_payment(
     coins: u64,
     mut tokens: Bundle,
     paid: &Output,
-) -> Result<(u64, Bundle), Failure> {
-    let short = || Failure::Short("the UTXOs that are free don't cover the payment".to_owned());
+) -> Result<(u64, Bundle), PlanError> {
+    let short = || PlanError::NotYet("the UTXOs that are free don't cover the payment".to_owned());
     let left = coins.checked_sub(paid.coins).ok_or_else(short)?;
     let take = |(unit, amount): (&Unit, &u64)| {
         let left_of_token = tokens.get_mut(unit)?;

@@ -4,12 +4,11 @@
 
 use super::{
     Cardano, Chain, Quote, address,
-    plan::first,
     token::{Unit, unit_of},
     transaction::{Bundle, Input, Output, Transaction},
 };
 use crate::{
-    Context, FAMILIES, Family, Payer, PlanError, Planned, Sender,
+    Context, FAMILIES, Family, Payer, PlanError, Planned, Planner as _, Sender,
     bitcoin::{CHANGE, tests::coin},
     check::tests::{NOW, World, refused},
 };
@@ -20,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
     AddressPath, Aggregate as _, Amount, Asset, Bytes, Intent, Network, Rule, Spends, Sums,
     key::Protocol,
-    wallet::{Coin, CoinAdded, Created, OutPoint, Tier, Wallet},
+    wallet::{Coin, Created, OutPoint, Tier, UtxoAdded, Wallet},
 };
 
 const FEE: u64 = 200_000;
@@ -261,7 +260,7 @@ fn planned(world: &World, coins: &[Coin]) -> Result<(Planned, Spends), PlanError
     let tier = world.holding.tier;
     let created = Created { network: Network::CARDANO, key, tier };
     let mut wallet = Wallet::default();
-    let added = coins.iter().map(|coin| CoinAdded { coin: coin.clone() }.into());
+    let added = coins.iter().map(|coin| UtxoAdded { utxo: coin.clone() }.into());
     for event in std::iter::once(created.into()).chain(added) {
         wallet.evolve(&event, NOW).unwrap();
     }
@@ -280,7 +279,8 @@ fn planned(world: &World, coins: &[Coin]) -> Result<(Planned, Spends), PlanError
         per_output_byte: 4_310,
         slot,
     };
-    first(&payer, world.request(), &quote)
+    let estimate = crate::Estimate::Succeeds { gas: 0 };
+    Cardano.plan(&payer, world.request(), &estimate, &crate::Quote::new(&quote))
 }
 
 #[test]
@@ -310,7 +310,7 @@ fn a_plan_pays_as_approved_and_keeps_all_other_tokens() {
         // Approves the changed intent.
         drop(world.judge(Bytes::default()));
         let (planned, spends) = planned(&world, &coins).unwrap();
-        let Spends::Coins(spends) = spends else { panic!("UTXOs") };
+        let Spends::Utxos(spends) = spends else { panic!("UTXOs") };
         let spent: Vec<Coin> =
             coins.into_iter().filter(|coin| spends.contains(&coin.outpoint)).collect();
         world.reserve(&spent, 0);

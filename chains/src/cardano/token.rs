@@ -12,23 +12,15 @@ const MAX_NAME_BYTES: usize = 32;
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub(super) struct Unit {
     /// The id of the minting policy, which says who can create the token.
-    policy: [u8; POLICY_BYTES],
+    pub(super) policy: [u8; POLICY_BYTES],
     /// The name's length, which comes before the name because of the order.
     length: usize,
-    name: Vec<u8>,
+    pub(super) name: Vec<u8>,
 }
 
 impl Unit {
     pub(super) fn new(policy: [u8; POLICY_BYTES], name: &[u8]) -> Self {
         Self { policy, length: name.len(), name: name.to_vec() }
-    }
-
-    pub(super) const fn policy(&self) -> &[u8; POLICY_BYTES] {
-        &self.policy
-    }
-
-    pub(super) fn name(&self) -> &[u8] {
-        &self.name
     }
 
     fn parse(text: &str) -> Option<Self> {
@@ -46,9 +38,7 @@ impl Unit {
 /// Checks that wallets can hold such a token. Returns its name in lower case.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if id.standard() != STANDARD {
-        let actual = id.standard().to_owned();
-        let expected = STANDARD.to_owned();
-        return Err(AddressError::TokenStandard { network, actual, expected });
+        return Err(AddressError::token_standard(network, id, STANDARD));
     }
     let text = id.contract().as_str();
     Unit::parse(text).ok_or(AddressError::NotAnAddress { network })?;

@@ -206,7 +206,7 @@ impl Output {
         }
         let mut policies: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (unit, amount) in &self.tokens {
-            policies.entry(unit.policy()).or_default().push((unit.name(), *amount));
+            policies.entry(&unit.policy).or_default().push((&unit.name, *amount));
         }
         to.array(2)?.u64(self.coins)?.map(count(policies.len()))?;
         for (policy, names) in policies {

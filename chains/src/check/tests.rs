@@ -157,7 +157,7 @@ impl World {
     }
 
     fn approve(&mut self) {
-        let internal = Move { from: AddressPath::OWN, to: id(), rotation: None, coins: Vec::new() };
+        let internal = Move { from: AddressPath::OWN, to: id(), rotation: None, utxos: Vec::new() };
         let requested = MoveRequested { intent: self.intent.clone(), internal };
         self.transfer = Transfer::default();
         self.record(requested);
@@ -175,7 +175,7 @@ impl World {
         self.approve();
         let to = self.intent.wallet;
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        request.internal = Some(Move { from, to, rotation: None, coins: Vec::new() });
+        request.internal = Some(Move { from, to, rotation: None, utxos: Vec::new() });
         self.record(self.attempt(unsigned));
         self.check()
     }
@@ -273,7 +273,7 @@ impl World {
     pub(crate) fn admit(&mut self, symbol: &str, id: &str) -> Asset {
         let asset = format!("{}/{symbol}", self.holding.network).parse().unwrap();
         let id = id.parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: sats(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: sats(1), closed: false };
         self.tokens.0.insert(asset, token);
         asset
     }
@@ -1047,7 +1047,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut world.transfer else { panic!("not signed") };
     attempts.request.internal =
-        Some(Move { from: AddressPath::OWN, to, rotation: None, coins: Vec::new() });
+        Some(Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() });
     let receiver = Some(Context { holding: &holding, ..world.of() });
     let case = TransferContext { receiver, ..world.case() };
     let signed = case.attempts.signed.as_ref().unwrap();

@@ -38,12 +38,14 @@ pub(crate) fn account_of(key: &[u8; 33]) -> Result<Account, KeyError> {
     Ok(right_aligned(&keccak256(untagged)))
 }
 
-/// Writes a letter in upper case if the hash of the lower-case digits has 8 or more in its place.
 pub(super) fn spell(account: Account) -> Result<Address, AddressError> {
-    let digits = hex::encode(account);
-    let hash = hex::encode(keccak256(&digits));
+    with_checksum(&account, &keccak256(hex::encode(account)))
+}
+
+/// Writes bytes in hex. A letter is in upper case if the hash has 8 or more in its place.
+pub(crate) fn with_checksum(bytes: &[u8], hash: &[u8; 32]) -> Result<Address, AddressError> {
     let mut text = String::from("0x");
-    for (digit, hash_digit) in digits.chars().zip(hash.chars()) {
+    for (digit, hash_digit) in hex::encode(bytes).chars().zip(hex::encode(hash).chars()) {
         text.push(if hash_digit >= '8' { digit.to_ascii_uppercase() } else { digit });
     }
     Ok(text.parse()?)

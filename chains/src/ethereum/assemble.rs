@@ -1,21 +1,20 @@
 //! Adds a signature to an unsigned transaction, after checking that the network recovers the wallet
 //! as its sender.
+//!
+//! Tron's and Starknet's signatures have the same form.
 
 use super::{
-    Chain, DecodeError, Eip1559Fields, SignatureWithParity, UnsignedTx, address,
-    encoding::malformed, keccak256,
+    Chain, DecodeError, Eip1559Fields, UnsignedTx, address, encoding::malformed, keccak256,
 };
 use crate::{KeyError, SignedTx, frost::SECP};
 use bitcoin::secp256k1::{
     Message, PublicKey,
-    ecdsa::{RecoverableSignature, RecoveryId},
+    ecdsa::{RecoverableSignature, RecoveryId, Signature},
 };
-use strongroom_domain::{Address, Bytes};
+use strongroom_domain::Address;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AssembleError {
-    #[error("{actual} signatures: expected one")]
-    Count { actual: usize },
     #[error(transparent)]
     Key(#[from] KeyError),
     /// Every signature has a second form with high *s*, which EIP-2 forbids.
@@ -24,8 +23,6 @@ pub enum AssembleError {
     /// The signature is another key's, or for another message.
     #[error("the signature does not verify under the wallet's key")]
     BadSignature,
-    #[error("the bytes are not this transaction with a valid signature of the wallet's key")]
-    NotThisTransaction,
 }
 
 /// A signed payment and its sender.
@@ -47,18 +44,6 @@ impl UnsignedTx {
         let signature = with_parity(key, &self.signing_hash(), signature)?;
         let raw = self.payment.encode_signed(&signature);
         Ok(SignedTx { id: hex::encode(keccak256(&raw)), raw: raw.into() })
-    }
-
-    /// Checks that `raw` is this transaction, signed by `key`.
-    pub fn check_signed(&self, key: &[u8; 33], raw: &Bytes) -> Result<SignedTx, AssembleError> {
-        let refuse = || AssembleError::NotThisTransaction;
-        let view = decode_signed(self.chain, raw.as_slice()).map_err(|_| refuse())?;
-        let sender = address::address_of(key)?;
-        if view.unsigned == *self && view.sender == sender {
-            Ok(SignedTx { raw: raw.clone(), id: view.id })
-        } else {
-            Err(refuse())
-        }
     }
 }
 
@@ -101,4 +86,51 @@ pub(crate) fn signer_of(digest: &[u8; 32], signature: &SignatureWithParity) -> O
     let recovery = RecoveryId::from_i32(signature.is_odd.into()).ok()?;
     let signature = RecoverableSignature::from_compact(&signature.r_and_s, recovery).ok()?;
     Some(SECP.recover_ecdsa(&Message::from_digest(*digest), &signature).ok()?.serialize())
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(crate) struct SignatureWithParity {
+    /// Two numbers of 32 bytes each, big-endian.
+    pub(super) r_and_s: [u8; 64],
+    /// The parity of the nonce point's y, which chooses one of the two keys that the signature fits.
+    pub(super) is_odd: bool,
+}
+
+impl SignatureWithParity {
+    /// Reads `r ‖ s ‖ v` in hex. Wallets write `v` as the parity itself, or add 27, or add 35 and
+    /// twice the chain id (EIP-155).
+    pub(crate) fn parse(text: &str) -> Option<Self> {
+        let mut bytes = [0_u8; 65];
+        hex::decode_to_slice(text.strip_prefix("0x").unwrap_or(text), &mut bytes).ok()?;
+        let [r_and_s @ .., v] = bytes;
+        let is_odd = match v {
+            0 | 27 => false,
+            1 | 28 => true,
+            35.. => v.is_multiple_of(2),
+            _ => return None,
+        };
+        Some(Self { r_and_s, is_odd })
+    }
+
+    /// The texts of `r ‖ s` with each of the two parities.
+    pub(crate) fn spellings(r_and_s: &[u8; 64]) -> Vec<String> {
+        let spell =
+            |is_odd| format!("0x{}", hex::encode(Self { r_and_s: *r_and_s, is_odd }.to_bytes()));
+        vec![spell(false), spell(true)]
+    }
+
+    /// Writes `r ‖ s ‖ v`, where `v` is 27 or 28.
+    pub(crate) fn to_bytes(self) -> Vec<u8> {
+        let v: u8 = if self.is_odd { 28 } else { 27 };
+        [self.r_and_s.as_slice(), &[v]].concat()
+    }
+
+    /// Every signature has a second form with a high *s*, which EIP-2 forbids.
+    pub(super) fn has_high_s(&self) -> bool {
+        Signature::from_compact(&self.r_and_s).is_ok_and(|signature| {
+            let mut normalised = signature;
+            normalised.normalize_s();
+            normalised != signature
+        })
+    }
 }

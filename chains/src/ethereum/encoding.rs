@@ -2,7 +2,7 @@
 //! one has three more. Each decoder encodes its result again and compares, so a transaction has
 //! only one encoding.
 
-use super::{DecodeError, SignatureWithParity, address::Account, right_aligned};
+use super::{Chain, DecodeError, Gas, SignatureWithParity, address::Account, right_aligned};
 use alloy_rlp::{Decodable, EMPTY_LIST_CODE, Encodable, Header};
 use std::fmt::Display;
 
@@ -14,9 +14,7 @@ const TYPE: u8 = 2;
 pub(super) struct Eip1559Fields {
     pub(super) chain_id: u64,
     pub(super) nonce: u64,
-    pub(super) max_priority_fee_per_gas: u128,
-    pub(super) max_fee_per_gas: u128,
-    pub(super) gas_limit: u64,
+    pub(super) gas: Gas,
     pub(super) to: Account,
     /// In wei.
     pub(super) value: u128,
@@ -24,6 +22,11 @@ pub(super) struct Eip1559Fields {
 }
 
 impl Eip1559Fields {
+    /// A transaction without coins and without data.
+    pub(super) const fn empty(chain: Chain, to: Account, nonce: u64, gas: Gas) -> Self {
+        Self { chain_id: chain.id, nonce, gas, to, value: 0, input: Vec::new() }
+    }
+
     /// Writes the form that is signed.
     pub(super) fn encode(&self) -> Vec<u8> {
         typed_list(&self.items())
@@ -67,9 +70,9 @@ impl Eip1559Fields {
         let mut items: Vec<u8> = Vec::new();
         self.chain_id.encode(&mut items);
         self.nonce.encode(&mut items);
-        self.max_priority_fee_per_gas.encode(&mut items);
-        self.max_fee_per_gas.encode(&mut items);
-        self.gas_limit.encode(&mut items);
+        self.gas.max_priority_fee.encode(&mut items);
+        self.gas.max_fee.encode(&mut items);
+        self.gas.limit.encode(&mut items);
         self.to.encode(&mut items);
         self.value.encode(&mut items);
         self.input.as_slice().encode(&mut items);
@@ -82,9 +85,11 @@ impl Eip1559Fields {
         let fields = Self {
             chain_id: u64::decode(items).map_err(malformed)?,
             nonce: u64::decode(items).map_err(malformed)?,
-            max_priority_fee_per_gas: take_wei(items)?,
-            max_fee_per_gas: take_wei(items)?,
-            gas_limit: u64::decode(items).map_err(malformed)?,
+            gas: Gas {
+                max_priority_fee: take_wei(items)?,
+                max_fee: take_wei(items)?,
+                limit: u64::decode(items).map_err(malformed)?,
+            },
             to: match take_string(items)? {
                 [] => return Err(DecodeError::NoRecipient),
                 to => Account::try_from(to).map_err(|_| malformed("a recipient has 20 bytes"))?,

@@ -25,41 +25,22 @@ impl Messages for Ethereum {
         Ok(Message { address, exported_text: typed.json().to_string(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let address = address::address_of(&sender.point()?).map_err(bad)?;
-        // The last byte says with which of two keys the signature verifies.
-        let forms = [false, true]
-            .map(|is_odd| SignatureWithParity { r_and_s: *signature, is_odd }.to_string());
-        let is_valid =
-            |form: &String| self.check_message(sender.network, &address, text, form).is_ok();
-        forms.into_iter().find(is_valid).ok_or_else(|| invalid(&address))
+    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        SignatureWithParity::spellings(signature)
     }
 
-    fn check_message(
-        &self,
-        network: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
+    fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
+        let Ok(typed) = TypedText::of(network, text) else { return false };
+        let Some(signed) = SignatureWithParity::parse(signature) else { return false };
         // Clients' wallets sign the text itself (`personal_sign`), so both forms are valid.
         let prefixed = format!("\x19Ethereum Signed Message:\n{}{text}", text.len());
-        let hashes = [TypedText::of(network, text)?.hash(), keccak256(prefixed)];
-        let signed = SignatureWithParity::parse(signature).ok_or_else(|| invalid(address))?;
-        let is_by_owner = |hash| sender(hash, &signed).as_ref() == Some(address);
-        if hashes.iter().any(is_by_owner) { Ok(()) } else { Err(invalid(address)) }
+        let hashes = [typed.hash(), keccak256(prefixed)];
+        hashes.iter().any(|hash| sender(hash, &signed).as_ref() == Some(address))
     }
-}
 
-fn invalid(address: &Address) -> TransactionError {
-    TransactionError(format!(
-        "this is not the signature of {address} for this text (EIP-712 or EIP-191)"
-    ))
+    fn message_standard(&self) -> &'static str {
+        "EIP-712 or EIP-191"
+    }
 }
 
 impl<'a> TypedText<'a> {

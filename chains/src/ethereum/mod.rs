@@ -7,47 +7,37 @@ mod address;
 mod assemble;
 mod encoding;
 mod message;
-mod network;
 mod plan;
-mod replace;
-mod signature;
 #[cfg(test)]
 mod tests;
 mod token;
 mod unsigned;
 
-pub(crate) use address::account_of;
+pub(crate) use address::{account_of, with_checksum};
 pub use address::{address_of, parse_address};
 pub use assemble::{AssembleError, SignedView, decode_signed};
-pub(crate) use assemble::{signer_of, with_parity};
-pub use network::Chain;
+pub(crate) use assemble::{SignatureWithParity, signer_of, with_parity};
 pub use plan::Quote;
-pub use replace::cancel;
-pub(crate) use signature::SignatureWithParity;
 pub use token::{
     MovedToken, TokenPayment, Transfer, asset_of, build_transfer, read_transfer, transfer,
 };
 pub(crate) use token::{decode as decode_call, encode as encode_call};
-pub use unsigned::{BuildError, DecodeError, Gas, MIN_GAS, UnsignedTx, build};
+pub use unsigned::{BuildError, Chain, DecodeError, Gas, MIN_GAS, UnsignedTx, build, cancel};
 
 use crate::{
-    AddressError, Context, Decoded, Estimate, Family, KeyError, Payee, Payer, Payment, PlanError,
-    Planned, Sender, SignedTx, SigningPayload, Stuck, TransactionError, family::bad, key_address,
+    AddressError, Context, Decoded, Family, KeyError, Payee, Payment, Sender, SignedTx,
+    SigningPayload, TransactionError, family::bad, key_address,
 };
 use encoding::Eip1559Fields;
 use sha3::{Digest as _, Keccak256};
-use std::collections::BTreeMap;
-use strongroom_domain::{
-    Address, Amount, Asset, Bytes, Network, Spends, TokenId, key::ActiveKey,
-    transfer::TransferRequest, wallet::SingleUse,
-};
+use strongroom_domain::{Address, Amount, Bytes, Network, TokenId, wallet::SingleUse};
 
 pub(crate) fn keccak256(bytes: impl AsRef<[u8]>) -> [u8; 32] {
     Keccak256::digest(bytes).into()
 }
 
 /// Returns the last `N` bytes, after zeros if there are fewer.
-fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
+pub(crate) fn right_aligned<const N: usize>(bytes: &[u8]) -> [u8; N] {
     let mut aligned = [0; N];
     for (target, byte) in aligned.iter_mut().rev().zip(bytes.iter().rev()) {
         *target = *byte;
@@ -74,10 +64,8 @@ impl Family for Ethereum {
     }
 
     fn forms(&self, _: Network, payee: &Payee) -> Vec<Address> {
-        match payee {
-            Payee::Account(account) => address::spell(*account).into_iter().collect(),
-            Payee::Output(..) | Payee::Address => Vec::new(),
-        }
+        let Payee::Account(account) = payee else { return Vec::new() };
+        address::spell(*account).into_iter().collect()
     }
 
     fn parse_token(&self, network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
@@ -91,10 +79,6 @@ impl Family for Ethereum {
     /// All EVM networks have Ethereum's, because wallets use the same keys on each of them.
     fn coin_type(&self, _: Network) -> u32 {
         60
-    }
-
-    fn least_payment(&self, _: Asset, _: &Address) -> Result<Amount, AddressError> {
-        Ok(Amount::ZERO)
     }
 
     fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
@@ -122,12 +106,9 @@ impl Family for Ethereum {
                 vec![Payment { asset, to, amount }]
             },
             cost,
-            lost_if_failed: Amount::ZERO,
             takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
-            change: BTreeMap::new(),
-            expires: None,
             sign: vec![SigningPayload::of_hash(context.sender().child(), unsigned.signing_hash())],
-            id: None,
+            ..Decoded::default()
         })
     }
 
@@ -138,59 +119,13 @@ impl Family for Ethereum {
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
         let unsigned = parse_unsigned(sender, unsigned)?;
-        match signatures {
-            [signature] => unsigned.assemble(&sender.point()?, signature).map_err(bad),
-            others => Err(bad(AssembleError::Count { actual: others.len() })),
-        }
-    }
-
-    fn check_signed(
-        &self,
-        sender: Sender<'_>,
-        unsigned: &Bytes,
-        raw: &Bytes,
-    ) -> Result<SignedTx, TransactionError> {
-        parse_unsigned(sender, unsigned)?.check_signed(&sender.point()?, raw).map_err(bad)
+        let [signature] = signatures else { return Err(bad("a transaction has one signature")) };
+        unsigned.assemble(&sender.point()?, signature).map_err(bad)
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         let (_, signature) = Eip1559Fields::decode_signed(raw.as_slice()).ok()?;
         Some(vec![signature.r_and_s])
-    }
-
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        plan::first(payer, request, estimate, quote.read()?)
-    }
-
-    fn replace(
-        &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        plan::next(context, stuck, quote.read()?)
-    }
-
-    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
-        plan::is_outbid(network, unsigned.as_slice(), quote.read().ok()?)
-    }
-
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
-        plan::sweep_fee(quote.read().ok()?)
-    }
-
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
-        plan::token_sweep_fee(quote.read().ok()?)
-    }
-
-    fn has_contracts(&self) -> bool {
-        true
     }
 }
 

@@ -1,12 +1,15 @@
 //! Plans the transactions of an account: its nonce, the gas limit and what is offered for gas. The log reserves
 //! the nonce, and refuses a plan if another transfer took it meanwhile.
 
-use super::{Chain, Gas, MIN_GAS, TokenPayment, UnsignedTx, build, build_transfer, cancel};
-use crate::{Context, Estimate, Payer, PlanError, Planned, Sender, Stuck, key_address};
+use super::{
+    Chain, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx, build, build_transfer, cancel,
+};
+use crate::{Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, key_address};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Intent, Network, Spends, Tokens,
-    transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
+    Amount, Bytes, Intent, Network, Spends, Tokens,
+    key::ActiveKey,
+    transfer::{AttemptAuthorised, TransferRequest},
     wallet::Tier,
 };
 
@@ -40,35 +43,102 @@ impl Quote {
     }
 }
 
-/// Plans the first attempt. The transaction may use the gas of `estimate`, and at least that of a payment to an account
-/// without code. Checks the balances first, because a node would say of a payment that the wallet can't afford only
-/// that it fails.
-pub(super) fn first(
-    payer: &Payer,
-    request: &TransferRequest,
-    estimate: &Estimate,
-    quote: Quote,
-) -> Result<(Planned, Spends), PlanError> {
-    let chain = Chain::of(request.intent.network()).map_err(PlanError::impossible)?;
-    payer.check_balances(request, false)?;
-    let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
-    let limit = match estimate {
-        Estimate::Succeeds { gas } => gas_limit((*gas).max(quote.gas)),
-        Estimate::Fails { reason } => return Err(PlanError::WouldFail(reason.clone())),
-    };
-    let max_fee = match payer.tier {
-        Tier::Hot | Tier::Warm => quote.max_fee(),
-        // Weeks can pass until it is signed, so it offers all that the fee cap allows. The chain takes
-        // only what a block costs then.
-        Tier::Cold => None,
-    };
-    let max_fee = max_fee.unwrap_or(u128::MAX);
-    let wanted = Gas { limit, max_fee, max_priority_fee: quote.priority_fee };
-    let gas = gas_within_cap(cap_for_gas(request.intent.fee_cap, quote)?, quote, wanted)?;
-    let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
-    let payment =
-        UnpricedPayment { chain, sender, intent: &request.intent, tokens: &payer.tokens, nonce };
-    Ok((planned(&payment.build(gas, quote)?, quote)?, Spends::AccountNonce(nonce)))
+impl Planner for Ethereum {
+    /// Plans the first attempt. The transaction may use the gas of `estimate`, and at least that of a payment to an account
+    /// without code. Checks the balances first, because a node would say of a payment that the wallet can't afford only
+    /// that it fails.
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        estimate: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: Quote = quote.read()?;
+        let chain = Chain::of(request.intent.network())?;
+        payer.check_balances(request, false)?;
+        let nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
+        let limit = gas_limit(estimate.gas()?.max(quote.gas));
+        let max_fee = match payer.tier {
+            Tier::Hot | Tier::Warm => quote.max_fee(),
+            // Weeks can pass until it is signed, so it offers all that the fee cap allows. The chain takes
+            // only what a block costs then.
+            Tier::Cold => None,
+        };
+        let max_fee = max_fee.unwrap_or(u128::MAX);
+        let wanted = Gas { limit, max_fee, max_priority_fee: quote.priority_fee };
+        let gas = gas_within_cap(cap_for_gas(request.intent.fee_cap, quote)?, quote, wanted)?;
+        let sender = Sender { network: chain.network, key: &payer.key, from: request.sender() };
+        let payment = UnpricedPayment {
+            chain,
+            sender,
+            intent: &request.intent,
+            tokens: &payer.tokens,
+            nonce,
+        };
+        Ok((planned(&payment.build(gas, quote)?, quote)?, Spends::AccountNonce(nonce)))
+    }
+
+    /// Plans an attempt with the same nonce as the earlier ones.
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: Quote = quote.read()?;
+        let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
+        // Nodes replace a transaction only by one that offers more.
+        let mut highest = parse(chain, &stuck.attempts.current)?.gas();
+        for earlier in stuck.earlier(|bytes| UnsignedTx::parse(chain, bytes))? {
+            highest.max_fee = highest.max_fee.max(earlier.gas().max_fee);
+            highest.max_priority_fee = highest.max_priority_fee.max(earlier.gas().max_priority_fee);
+        }
+        let cap = cap_for_gas(stuck.cap, quote)?;
+        let max_fee = quote.max_fee().unwrap_or(u128::MAX);
+        let max_priority_fee = quote.priority_fee;
+        let bid = |limit| {
+            let market = Gas { limit, max_fee, max_priority_fee };
+            Gas::bid(market, Some(highest), cap).map_err(|error| {
+                PlanError::above_fee_cap(format!("{error}: the fee cap must be raised"))
+            })
+        };
+        let plain_gas_limit = gas_limit(quote.gas);
+        if stuck.cancels()? {
+            let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
+            let own = key_address(context.key, chain.network, context.from)
+                .map_err(PlanError::not_yet)?;
+            let cancellation = cancel(chain, &own, nonce, bid(plain_gas_limit)?);
+            return planned(&cancellation.map_err(PlanError::not_yet)?, quote);
+        }
+        let earlier = parse(chain, stuck.payment()?)?;
+        // Publishing the transaction may take more gas than it did.
+        let added_gas = plain_gas_limit.saturating_sub(MIN_GAS);
+        let gas = bid(earlier.gas().limit.saturating_add(added_gas))?;
+        let payment = UnpricedPayment {
+            chain,
+            sender: context.sender(),
+            intent: &stuck.attempts.request.intent,
+            tokens: context.tokens,
+            nonce: earlier.account_nonce(),
+        };
+        planned(&payment.build(gas, quote)?, quote)
+    }
+
+    fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
+        let quote: Quote = quote.read().ok()?;
+        let offered = UnsignedTx::parse(Chain::of(network).ok()?, unsigned.as_slice()).ok()?.gas();
+        Some(offered.max_fee < quote.next_base_fee.checked_add(quote.priority_fee)?)
+    }
+
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
+        payment_fee(quote.read().ok()?)
+    }
+
+    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
+        let quote: Quote = quote.read().ok()?;
+        payment_fee(Quote { gas: quote.gas.saturating_add(TRANSFER_GAS), ..quote })
+    }
 }
 
 /// Returns what is wanted, or what the fee cap allows if that pays the next block's base fee.
@@ -134,86 +204,18 @@ fn planned(unsigned: &UnsignedTx, quote: Quote) -> Result<Planned, PlanError> {
     Ok(Planned { unsigned: unsigned.to_bytes(), fee })
 }
 
-/// Plans an attempt with the same nonce as the earlier ones.
-pub(super) fn next(
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
-    quote: Quote,
-) -> Result<Planned, PlanError> {
-    let chain = Chain::of(context.holding.network).map_err(PlanError::not_yet)?;
-    // Nodes replace a transaction only by one that offers more.
-    let highest = highest_gas(chain, stuck.attempts)?;
-    let cap = cap_for_gas(stuck.cap, quote)?;
-    let max_fee = quote.max_fee().unwrap_or(u128::MAX);
-    let max_priority_fee = quote.priority_fee;
-    let bid = |limit| {
-        let market = Gas { limit, max_fee, max_priority_fee };
-        Gas::bid(market, Some(highest), cap).map_err(|error| {
-            PlanError::above_fee_cap(format!("{error}: the fee cap must be raised"))
-        })
-    };
-    let plain_gas_limit = gas_limit(quote.gas);
-    let unsigned = match stuck.returns {
-        None => {
-            let earlier = parse(chain, stuck.payment()?)?;
-            // Publishing the transaction may take more gas than it did.
-            let added_gas = plain_gas_limit.saturating_sub(MIN_GAS);
-            let gas = bid(earlier.gas().limit.saturating_add(added_gas))?;
-            let payment = UnpricedPayment {
-                chain,
-                sender: context.sender(),
-                intent: &stuck.attempts.request.intent,
-                tokens: context.tokens,
-                nonce: earlier.account_nonce(),
-            };
-            payment.build(gas, quote)?
-        }
-        Some(ReturnPurpose::Cancellation) => {
-            let nonce = parse(chain, &stuck.attempts.current)?.account_nonce();
-            let own = key_address(context.key, context.holding.network, context.from)
-                .map_err(PlanError::not_yet)?;
-            cancel(chain, &own, nonce, bid(plain_gas_limit)?).map_err(PlanError::not_yet)?
-        }
-        Some(ReturnPurpose::Child { .. }) => {
-            return Err(PlanError::not_yet("an account's transaction has no child"));
-        }
-    };
-    planned(&unsigned, quote)
-}
-
 fn parse(chain: Chain, attempt: &AttemptAuthorised) -> Result<UnsignedTx, PlanError> {
     UnsignedTx::parse(chain, attempt.unsigned.as_slice()).map_err(PlanError::not_yet)
 }
 
-/// Returns the highest gas prices of all attempts that may be signed.
-fn highest_gas(chain: Chain, attempts: &Attempts) -> Result<Gas, PlanError> {
-    let mut highest = parse(chain, &attempts.current)?.gas();
-    for signed in attempts.complete.values() {
-        let gas = parse(chain, &signed.authorised)?.gas();
-        highest.max_fee = highest.max_fee.max(gas.max_fee);
-        highest.max_priority_fee = highest.max_priority_fee.max(gas.max_priority_fee);
-    }
-    Ok(highest)
-}
-
-/// Whether the next block takes more for gas than this transaction offers. `None` if it can't be told.
-pub(super) fn is_outbid(network: Network, unsigned: &[u8], quote: Quote) -> Option<bool> {
-    let offered = UnsignedTx::parse(Chain::of(network).ok()?, unsigned).ok()?.gas().max_fee;
-    Some(offered < quote.next_base_fee.checked_add(quote.priority_fee)?)
-}
-
 /// The fee of a payment to an account without code. `None` on overflow.
-pub(super) fn sweep_fee(quote: Quote) -> Option<Amount> {
+fn payment_fee(quote: Quote) -> Option<Amount> {
     let gas = u128::from(gas_limit(quote.gas)).checked_mul(quote.max_fee()?)?;
     gas.checked_add(quote.other_costs_reserve()).map(Amount::new)
 }
 
 /// More gas than a payment of nearly every token takes: one of USDT takes 65 000.
 const TRANSFER_GAS: u64 = 100_000;
-
-pub(super) fn token_sweep_fee(quote: Quote) -> Option<Amount> {
-    sweep_fee(Quote { gas: quote.gas.saturating_add(TRANSFER_GAS), ..quote })
-}
 
 #[cfg(test)]
 mod tests {

@@ -51,6 +51,16 @@ fn example() -> UnsignedTx {
     build(dev(), &payment(Network::ETHEREUM_DEV, 10_u128.pow(18), u128::MAX), 5, gas).unwrap()
 }
 
+/// Takes the steps of `Family::check_signed`, for a bare key.
+fn check_signed(
+    unsigned: &UnsignedTx,
+    key: &[u8; 33],
+    raw: &strongroom_domain::Bytes,
+) -> Option<crate::SignedTx> {
+    let signatures = crate::Family::signatures(&super::Ethereum, raw)?;
+    unsigned.assemble(key, &signatures[0]).ok().filter(|signed| signed.raw == *raw)
+}
+
 #[test]
 fn eip_55_addresses_are_accepted_as_published() {
     for text in [
@@ -198,7 +208,8 @@ fn signatures_in_hex_are_read_as_alloy_reads_them() {
     for v in 0..=u8::MAX {
         let digits = format!("{}{v:02x}", "1B".repeat(64));
         for text in [format!("0x{digits}"), format!("{digits}00"), digits] {
-            let ours = SignatureWithParity::parse(&text).map(|signature| signature.to_string());
+            let ours = SignatureWithParity::parse(&text);
+            let ours = ours.map(|signature| format!("0x{}", hex::encode(signature.to_bytes())));
             let theirs = text.parse::<alloy_primitives::Signature>().ok();
             assert_eq!(ours, theirs.map(|signature| signature.to_string()), "{text}");
         }
@@ -259,7 +270,7 @@ fn only_the_wallets_low_s_signature_is_accepted() {
     let unsigned = example();
     let signature = sign(&unsigned.signing_hash());
     let signed = unsigned.assemble(&public_key(), &signature).unwrap();
-    assert_eq!(unsigned.check_signed(&public_key(), &signed.raw), Ok(signed.clone()));
+    assert_eq!(check_signed(&unsigned, &public_key(), &signed.raw), Some(signed.clone()));
     let view = decode_signed(dev(), signed.raw.as_slice()).unwrap();
     assert_eq!((view.sender, view.id), (address_of(&public_key()).unwrap(), signed.id));
 
@@ -273,10 +284,7 @@ fn only_the_wallets_low_s_signature_is_accepted() {
     let stranger = stranger.verifying_key().to_encoded_point(true);
     let stranger = stranger.as_bytes().try_into().unwrap();
     assert_eq!(unsigned.assemble(&stranger, &signature), Err(AssembleError::BadSignature));
-    assert_eq!(
-        unsigned.check_signed(&stranger, &signed.raw),
-        Err(AssembleError::NotThisTransaction)
-    );
+    assert_eq!(check_signed(&unsigned, &stranger, &signed.raw), None);
     assert_eq!(unsigned.assemble(&public_key(), &[0; 64]), Err(AssembleError::BadSignature));
 }
 
@@ -302,7 +310,7 @@ proptest! {
         prop_assert_eq!(unsigned.fee().unwrap().units(), max_fee * 21_000);
         let signature = sign(&unsigned.signing_hash());
         let signed = unsigned.assemble(&public_key(), &signature).unwrap();
-        prop_assert_eq!(unsigned.check_signed(&public_key(), &signed.raw), Ok(signed));
+        prop_assert_eq!(check_signed(&unsigned, &public_key(), &signed.raw), Some(signed));
     }
 
     #[test]
@@ -358,7 +366,7 @@ proptest! {
                 let _ = read.pays();
             }
             let _ = decode_signed(dev(), &bytes);
-            let _ = unsigned.check_signed(&public_key(), &bytes.into());
+            let _ = check_signed(&unsigned, &public_key(), &bytes.into());
         }
         let _ = parse_address(Network::ETHEREUM, &text);
     }

@@ -3,7 +3,7 @@
 //! `transferFrom` and everything else have no form here, so nobody can sign them.
 
 use super::{
-    BuildError, Chain, Gas, UnsignedTx,
+    BuildError, Chain, Eip1559Fields, Gas, UnsignedTx,
     address::{self, Account},
     right_aligned, unsigned,
 };
@@ -135,8 +135,11 @@ pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, Add
 }
 
 fn wrong_standard(network: Network, id: &TokenId) -> AddressError {
-    let expected = "erc20 or bep20, or erc721 or erc1155 for a collection".to_owned();
-    AddressError::TokenStandard { network, actual: id.standard().to_owned(), expected }
+    AddressError::token_standard(
+        network,
+        id,
+        "erc20 or bep20, or erc721 or erc1155 for a collection",
+    )
 }
 
 /// The asset that a contract moves, if the policy admits it.
@@ -178,8 +181,8 @@ pub fn build_transfer(
     let (contract, data) = transfer(from, token, &payment)?;
     let contract = address::account(chain.network, contract.as_str())?;
     unsigned::check_fee(chain, intent, gas)?;
-    let call = unsigned::Call { to: contract, amount: Amount::ZERO, data };
-    Ok(UnsignedTx::call(chain, call, account_nonce, gas)?)
+    let empty = Eip1559Fields::empty(chain, contract, account_nonce, gas);
+    Ok(UnsignedTx::of(chain, Eip1559Fields { input: data, ..empty })?)
 }
 
 #[cfg(test)]
@@ -233,7 +236,7 @@ mod tests {
             assert_eq!(from.as_str(), "0x9d8A62f656a8d1615C1294fd71e9CFb3E4855A4F");
             let standard = if amount == 1 { "erc721" } else { "erc1155" };
             let id = format!("{standard}:{}", read.to).parse().unwrap();
-            let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+            let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
             let payment = Payment { asset: ape, to: read.to, amount: read.amount };
             assert_eq!(transfer(&from, &token, &payment).unwrap().1, data);
         }
@@ -254,7 +257,7 @@ mod tests {
         let token = |id: String| Token {
             id: id.parse().unwrap(),
             decimals: 6,
-            least_sweep: Amount::new(1),
+            min_sweep: Amount::new(1),
             closed: false,
         };
         let usdc: Asset = "polygon/usdc".parse().unwrap();

@@ -1,14 +1,15 @@
 //! The unsigned transaction (EIP-1559). Every [`UnsignedTx`] is either a payment of native coins or
 //! a call that pays a token or an item.
+//!
+//! Replacements and cancellations use the same account nonce as the transaction that they exclude.
 
 use super::{
-    Chain, Eip1559Fields,
-    address::{self, Account},
+    Eip1559Fields, address,
     encoding::malformed,
     keccak256,
     token::{self, Transfer},
 };
-use crate::AddressError;
+use crate::{AddressError, TransactionError};
 use strongroom_domain::{Address, Amount, Bytes, Intent, Network, Refusal};
 
 /// The gas of a payment to an account without code (Yellow Paper, appendix G, `G_transaction`).
@@ -105,7 +106,11 @@ pub fn build(
 ) -> Result<UnsignedTx, BuildError> {
     let fee = check_fee(chain, intent, gas)?;
     let to = address::account(chain.network, intent.destination.as_str())?;
-    Ok(UnsignedTx::payment(chain, to, intent.amount_after_fee(fee)?, account_nonce, gas)?)
+    let value = intent.amount_after_fee(fee)?.units();
+    Ok(UnsignedTx::of(
+        chain,
+        Eip1559Fields { value, ..Eip1559Fields::empty(chain, to, account_nonce, gas) },
+    )?)
 }
 
 /// Returns the maximum fee for this gas, if it is within the intent's fee cap.
@@ -121,45 +126,7 @@ pub(super) fn check_fee(chain: Chain, intent: &Intent, gas: Gas) -> Result<Amoun
     Ok(fee)
 }
 
-/// The coins and data that a transaction sends to an address.
-pub(super) struct Call {
-    pub(super) to: Account,
-    /// In wei.
-    pub(super) amount: Amount,
-    /// Empty for a payment of native coins.
-    pub(super) data: Vec<u8>,
-}
-
 impl UnsignedTx {
-    pub(super) fn payment(
-        chain: Chain,
-        to: Account,
-        amount: Amount,
-        account_nonce: u64,
-        gas: Gas,
-    ) -> Result<Self, DecodeError> {
-        Self::call(chain, Call { to, amount, data: Vec::new() }, account_nonce, gas)
-    }
-
-    pub(super) fn call(
-        chain: Chain,
-        call: Call,
-        account_nonce: u64,
-        gas: Gas,
-    ) -> Result<Self, DecodeError> {
-        let payment = Eip1559Fields {
-            chain_id: chain.id,
-            nonce: account_nonce,
-            gas_limit: gas.limit,
-            max_fee_per_gas: gas.max_fee,
-            max_priority_fee_per_gas: gas.max_priority_fee,
-            to: call.to,
-            value: call.amount.units(),
-            input: call.data,
-        };
-        Self::of(chain, payment)
-    }
-
     /// Reads the form that is signed: `0x02 ‖ rlp([…])` with nine fields. Refuses everything that
     /// [`build`] would not have written.
     pub fn parse(chain: Chain, bytes: &[u8]) -> Result<Self, DecodeError> {
@@ -174,15 +141,15 @@ impl UnsignedTx {
         if payment.chain_id != chain.id {
             return Err(DecodeError::ChainId { actual: payment.chain_id, expected: chain.id });
         }
-        if payment.gas_limit < MIN_GAS {
-            return Err(DecodeError::GasLimit { actual: payment.gas_limit });
+        if payment.gas.limit < MIN_GAS {
+            return Err(DecodeError::GasLimit { actual: payment.gas.limit });
         }
         let pays_token = token::read_transfer(&payment.input).is_some() && payment.value == 0;
         if !payment.input.is_empty() && !pays_token {
             return Err(DecodeError::CallData { actual: payment.input.len() });
         }
-        let priority = payment.max_priority_fee_per_gas;
-        let max = payment.max_fee_per_gas;
+        let priority = payment.gas.max_priority_fee;
+        let max = payment.gas.max_fee;
         if priority > max {
             return Err(DecodeError::PriorityFee { priority, max });
         }
@@ -209,11 +176,7 @@ impl UnsignedTx {
     }
 
     pub const fn gas(&self) -> Gas {
-        Gas {
-            limit: self.payment.gas_limit,
-            max_fee: self.payment.max_fee_per_gas,
-            max_priority_fee: self.payment.max_priority_fee_per_gas,
-        }
+        self.payment.gas
     }
 
     /// The payee, and the amount of native coins or of [`Self::token`].
@@ -243,5 +206,70 @@ impl UnsignedTx {
     /// The Keccak-256 hash that the wallet's key signs (EIP-1559).
     pub fn signing_hash(&self) -> [u8; 32] {
         keccak256(self.payment.encode())
+    }
+}
+
+/// A replacement must raise each of the two prices by this many per cent: geth's `txpool.pricebump`,
+/// which other nodes follow.
+const MIN_INCREASE_PERCENT: u128 = 10;
+
+impl Gas {
+    /// The lowest prices that nodes accept for a replacement, rounded up. `None` on overflow.
+    pub fn bumped(self) -> Option<Self> {
+        let raise = |price: u128| {
+            let scaled = price.checked_mul(MIN_INCREASE_PERCENT.checked_add(100)?)?.div_ceil(100);
+            // A replacement must offer more, also if the old price was 0.
+            Some(scaled.max(price.checked_add(1)?))
+        };
+        let max_fee = raise(self.max_fee)?;
+        let max_priority_fee = raise(self.max_priority_fee)?;
+        Some(Self { max_fee, max_priority_fee, ..self })
+    }
+
+    /// The market's prices, raised to what a replacement needs, and limited to what the cap allows.
+    pub fn bid(market: Self, replaced: Option<Self>, cap: Amount) -> Result<Self, BuildError> {
+        let above_cap = |max_fee: u128| BuildError::FeeOverCap {
+            fee: Amount::new(max_fee.saturating_mul(u128::from(market.limit))),
+            cap,
+        };
+        let minimum = match replaced {
+            None => Self { max_fee: 0, max_priority_fee: 0, ..market },
+            Some(replaced) => replaced.bumped().ok_or_else(|| above_cap(u128::MAX))?,
+        };
+        let price_limit = cap.units().checked_div(u128::from(market.limit)).unwrap_or(0);
+        if minimum.max_fee > price_limit {
+            return Err(above_cap(minimum.max_fee));
+        }
+        let max_fee = market.max_fee.clamp(minimum.max_fee, price_limit);
+        let max_priority_fee = market.max_priority_fee.max(minimum.max_priority_fee).min(max_fee);
+        Ok(Self { max_fee, max_priority_fee, ..market })
+    }
+}
+
+/// Builds a payment of nothing from the wallet to itself. It uses up `account_nonce`, so no other transaction
+/// with this nonce can take effect.
+pub fn cancel(
+    chain: Chain,
+    wallet: &Address,
+    account_nonce: u64,
+    gas: Gas,
+) -> Result<UnsignedTx, BuildError> {
+    let to = address::account(chain.network, wallet.as_str())?;
+    Ok(UnsignedTx::of(chain, Eip1559Fields::empty(chain, to, account_nonce, gas))?)
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Chain {
+    pub network: Network,
+    /// The chain id, which is part of every signed message (EIP-155).
+    pub id: u64,
+}
+
+impl Chain {
+    /// Fails if `network` is not an EVM network.
+    pub fn of(network: Network) -> Result<Self, TransactionError> {
+        let id = network.caip2().strip_prefix("eip155:").and_then(|id| id.parse().ok());
+        id.map(|id| Self { network, id })
+            .ok_or_else(|| TransactionError(format!("{network} is not an EVM network")))
     }
 }

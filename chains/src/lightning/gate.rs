@@ -18,7 +18,7 @@ pub struct Status {
     /// The node's public key.
     pub node: Address,
     /// The Bitcoin address by which the node gets more funds.
-    pub fills: Address,
+    pub funding: Address,
     /// The gate's clock.
     pub now: Timestamp,
     /// The newest event.

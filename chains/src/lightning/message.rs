@@ -3,8 +3,7 @@
 
 use super::{Lightning, node};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError,
-    ed25519::{key_at, path_of},
+    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError, ed25519::path_of,
     family::bad,
 };
 use bitcoin::{
@@ -24,46 +23,27 @@ const NODE_MESSAGE_PREFIX: &[u8] = b"Lightning Signed Message:";
 
 impl Messages for Lightning {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
-        let key = key_at(sender.key.plan.protocol, sender.key.public_key.as_slice(), sender.from);
-        let address = hex::encode(key.map_err(bad)?).parse().map_err(bad)?;
+        let address = hex::encode(sender.ed25519_key().map_err(bad)?).parse().map_err(bad)?;
         let sign = SigningPayload { path: path_of(sender.from), message: encode(text) };
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let address = self.message(sender, text)?.address;
-        let assembled = hex::encode(signature);
-        self.check_message(sender.network, &address, text, &assembled)?;
-        Ok(assembled)
+    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        vec![hex::encode(signature)]
     }
 
-    fn check_message(
-        &self,
-        _: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
-        let is_signed = if node(address.as_str()).is_some() {
-            signing_node(text, signature).as_deref() == Some(address.as_str())
-        } else {
-            let mut key = [0; 32];
-            hex::decode_to_slice(address.as_str(), &mut key).is_ok()
-                && hex::decode(signature).is_ok_and(|signature| {
-                    TokenPublic::Ed25519(key).verifies(&encode(text), &signature)
-                })
-        };
-        if is_signed {
-            return Ok(());
+    fn is_signed(&self, _: Network, address: &Address, text: &str, signature: &str) -> bool {
+        if node(address.as_str()).is_some() {
+            return signing_node(text, signature).as_deref() == Some(address.as_str());
         }
-        Err(TransactionError(format!(
-            "this is not the signature of {address} for this text (lncli signmessage)"
-        )))
+        let mut key = [0; 32];
+        let signature = hex::decode(signature).unwrap_or_default();
+        hex::decode_to_slice(address.as_str(), &mut key).is_ok()
+            && TokenPublic::Ed25519(key).verifies(&encode(text), &signature)
+    }
+
+    fn message_standard(&self) -> &'static str {
+        "lncli signmessage"
     }
 }
 

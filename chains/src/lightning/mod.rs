@@ -19,21 +19,17 @@ pub use order::{Act, Order, SignedOrder};
 pub use plan::Quote;
 
 use crate::{
-    AddressError, Context, Decoded, Estimate, Family, KeyAddressError, KeyError, Payable, Payer,
-    Payment, PlanError, Planned, Sender, SignedTx, SigningPayload, Stuck, TransactionError,
+    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payable, Payment, Sender,
+    SignedTx, SigningPayload, TransactionError,
     bitcoin::Bitcoin,
     ed25519::{self, key_at},
     family::bad,
 };
 use bitcoin::secp256k1::PublicKey;
 use sha2::{Digest, Sha256};
-use std::collections::BTreeMap;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Network, Spends, TransferId,
-    deposit::BlockRef,
-    key::{ActiveKey, Protocol},
-    transfer::TransferRequest,
-    wallet::SingleUse,
+    Address, AddressPath, Amount, Asset, Bytes, Network, TransferId, deposit::BlockRef,
+    key::Protocol, wallet::SingleUse,
 };
 
 /// Lightning on Bitcoin, and on its regtest.
@@ -106,7 +102,58 @@ impl Family for Lightning {
     }
 
     fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-        decode(context, unsigned)
+        let order = Order::parse(unsigned.as_slice())?;
+        // Under another id, this order and the transfer's others wouldn't exclude each other.
+        if context.transfer != Some(order.transfer) {
+            return Err(bad("the order is for another transfer"));
+        }
+        let network = context.holding.network;
+        let request = context.intent.and_then(|intent| intent.request.as_ref());
+        let (to, amount, receipt) = match (&order.act, request) {
+            (Act::Pay { invoice, .. }, Some(approved)) => {
+                let parsed = invoice::parse(network, invoice.clone()).map_err(bad)?;
+                if parsed.request != *approved {
+                    return Err(bad("the order pays another invoice than the approved one"));
+                }
+                if order.start_before > approved.expires_at {
+                    return Err(bad("the order ends after its invoice"));
+                }
+                (parsed.payee, parsed.amount, parsed.request.id)
+            }
+            (Act::Open { peer, amount, .. }, None) => {
+                (peer.clone(), *amount, receipt(order.transfer))
+            }
+            (Act::Close { channel, .. }, None) => {
+                // Closing moves nothing out of the wallet.
+                let to = channel.to_string().parse().map_err(bad)?;
+                (to, Amount::ZERO, receipt(order.transfer))
+            }
+            (Act::Return { to, amount, .. }, None) => {
+                let to =
+                    Some(on_chain(network, to.as_str()).map_err(bad)?).filter(|read| read == to);
+                let to = to.ok_or_else(|| bad("the address isn't in its canonical spelling"))?;
+                (to, *amount, receipt(order.transfer))
+            }
+            (Act::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
+            (Act::Open { .. } | Act::Close { .. } | Act::Return { .. }, Some(_)) => {
+                return Err(bad("an invoice was approved, and the order doesn't pay it"));
+            }
+        };
+        let cost = order.act.max_fee();
+        let max_spent = amount.checked_add(cost).ok_or_else(|| bad("above 2^128 satoshis"))?;
+        let receipt = receipt.parse().map_err(bad)?;
+        Ok(Decoded {
+            payments: vec![Payment { asset: network.native_asset(), to, amount }],
+            cost,
+            takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
+            expires: Some(order.start_before),
+            sign: vec![SigningPayload {
+                path: ed25519::path_of(context.from),
+                message: order::message(unsigned.as_slice()),
+            }],
+            id: Some(order::id(unsigned.as_slice())),
+            ..Decoded::default()
+        })
     }
 
     fn assemble(
@@ -116,44 +163,27 @@ impl Family for Lightning {
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
         let [signature] = signatures else { return Err(bad("an order has one signature")) };
-        let key = key_at(sender.key.plan.protocol, sender.key.public_key.as_slice(), sender.from);
         let raw = [signature.as_slice(), unsigned.as_slice()].concat();
-        let id = SignedOrder::read(&key.map_err(bad)?, &raw)?.id;
+        let id = SignedOrder::read(&sender.ed25519_key().map_err(bad)?, &raw)?.id;
         Ok(SignedTx { raw: raw.into(), id })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
-        order::split(raw.as_slice()).map(|(signature, _)| vec![*signature])
+        raw.as_slice().first_chunk().map(|signature| vec![*signature])
     }
 
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        _: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        payer.check_balances(request, false)?;
-        let planned = plan::order(&request.intent, request.intent.fee_cap, &quote.read()?)?;
-        Ok((planned, Spends::Balance { own_pays_fee: false }))
-    }
-
-    fn replace(
-        &self,
-        _: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        plan::next(stuck, &quote.read()?)
-    }
-
-    /// Nothing has to be swept, because all of a wallet's addresses share one balance.
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::Quote) -> Option<Amount> {
-        None
-    }
-
+    /// Checks that the hash of a payment's preimage is the one in its invoice. Only the payee could know it before.
     fn check_proof(&self, unsigned: &Bytes, block: &BlockRef) -> Result<(), TransactionError> {
-        check_proof(unsigned, block)
+        let Act::Pay { invoice, .. } = Order::parse(unsigned.as_slice())?.act else {
+            return Ok(());
+        };
+        let hash = invoice::payment_hash(&invoice)?;
+        let preimage = hex::decode(&block.hash).map_err(bad)?;
+        if hex::encode(Sha256::digest(&preimage)) == hash {
+            Ok(())
+        } else {
+            Err(bad("the log has no preimage that proves the payment"))
+        }
     }
 
     fn has_contracts(&self) -> bool {
@@ -176,69 +206,4 @@ fn node(text: &str) -> Option<Address> {
 /// invoice share its payment hash instead.
 fn receipt(transfer: TransferId) -> String {
     hex::encode(Sha256::digest(transfer.0.as_bytes()))
-}
-
-fn decode(context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-    let order = Order::parse(unsigned.as_slice())?;
-    // Under another id, this order and the transfer's others wouldn't exclude each other.
-    if context.transfer != Some(order.transfer) {
-        return Err(bad("the order is for another transfer"));
-    }
-    let network = context.holding.network;
-    let request = context.intent.and_then(|intent| intent.request.as_ref());
-    let (to, amount, receipt) = match (&order.act, request) {
-        (Act::Pay { invoice, .. }, Some(approved)) => {
-            let parsed = invoice::parse(network, invoice.clone()).map_err(bad)?;
-            if parsed.request != *approved {
-                return Err(bad("the order pays another invoice than the approved one"));
-            }
-            if order.start_before > approved.expires_at {
-                return Err(bad("the order ends after its invoice"));
-            }
-            (parsed.payee, parsed.amount, parsed.request.id)
-        }
-        (Act::Open { peer, amount, .. }, None) => (peer.clone(), *amount, receipt(order.transfer)),
-        (Act::Close { channel, .. }, None) => {
-            // Closing moves nothing out of the wallet.
-            let to = channel.to_string().parse().map_err(bad)?;
-            (to, Amount::ZERO, receipt(order.transfer))
-        }
-        (Act::Return { to, amount, .. }, None) => {
-            let to = Some(on_chain(network, to.as_str()).map_err(bad)?).filter(|read| read == to);
-            let to = to.ok_or_else(|| bad("the address isn't in its canonical spelling"))?;
-            (to, *amount, receipt(order.transfer))
-        }
-        (Act::Pay { .. }, None) => return Err(bad("nobody approved an invoice")),
-        (Act::Open { .. } | Act::Close { .. } | Act::Return { .. }, Some(_)) => {
-            return Err(bad("an invoice was approved, and the order doesn't pay it"));
-        }
-    };
-    let cost = order.act.max_fee();
-    let max_spent = amount.checked_add(cost).ok_or_else(|| bad("above 2^128 satoshis"))?;
-    let receipt = receipt.parse().map_err(bad)?;
-    Ok(Decoded {
-        payments: vec![Payment { asset: network.native_asset(), to, amount }],
-        cost,
-        lost_if_failed: Amount::ZERO,
-        takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
-        change: BTreeMap::new(),
-        expires: Some(order.start_before),
-        sign: vec![SigningPayload {
-            path: ed25519::path_of(context.from),
-            message: order::message(unsigned.as_slice()),
-        }],
-        id: Some(order::id(unsigned.as_slice())),
-    })
-}
-
-/// Checks that the hash of a payment's preimage is the one in its invoice. Only the payee could know it before.
-fn check_proof(unsigned: &Bytes, block: &BlockRef) -> Result<(), TransactionError> {
-    let Act::Pay { invoice, .. } = Order::parse(unsigned.as_slice())?.act else { return Ok(()) };
-    let hash = invoice::payment_hash(&invoice)?;
-    let preimage = hex::decode(&block.hash).map_err(bad)?;
-    if hex::encode(Sha256::digest(&preimage)) == hash {
-        Ok(())
-    } else {
-        Err(bad("the log has no preimage that proves the payment"))
-    }
 }

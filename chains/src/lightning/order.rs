@@ -1,8 +1,7 @@
 //! Orders, which signers sign for the gate, the program beside the institution's Lightning node. The gate carries
 //! out nothing else.
 
-use crate::{TransactionError, family::bad};
-use ed25519_dalek::{Signature, VerifyingKey};
+use crate::{TokenPublic, TransactionError, family::bad};
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_domain::{Address, Amount, Timestamp, TransferId, wallet::OutPoint};
@@ -78,20 +77,12 @@ pub(super) fn id(order: &[u8]) -> String {
     hex::encode(Sha256::digest(order))
 }
 
-/// Splits a signed order into its signature and the order.
-pub(super) fn split(raw: &[u8]) -> Option<(&[u8; 64], &[u8])> {
-    raw.split_first_chunk()
-}
-
 impl SignedOrder {
     /// Reads an order, and verifies that the wallet with this public key has signed it.
     pub fn read(key: &[u8; 32], raw: &[u8]) -> Result<Self, TransactionError> {
-        let (signature, order) = split(raw).ok_or_else(|| bad("the order has no signature"))?;
-        let signature = Signature::from_bytes(signature);
-        let message = message(order);
-        let is_signed = VerifyingKey::from_bytes(key)
-            .is_ok_and(|key| key.verify_strict(&message, &signature).is_ok());
-        if is_signed {
+        let (signature, order) =
+            raw.split_first_chunk::<64>().ok_or_else(|| bad("the order has no signature"))?;
+        if TokenPublic::Ed25519(*key).verifies(&message(order), signature) {
             Ok(Self { order: Order::parse(order)?, id: id(order) })
         } else {
             Err(bad("the wallet's key has not signed this order"))

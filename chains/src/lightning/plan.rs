@@ -4,11 +4,15 @@
 //! node, with which a channel is opened, the output of a channel, which is closed, or a Bitcoin address, which gets some
 //! of the node's own funds.
 
-use super::{Act, Order, node};
-use crate::{Exclusion, PlanError, Planned, Stuck};
+use super::{Act, Lightning, Order, node};
+use crate::{
+    Context, Estimate, Exclusion, Payer, PlanError, Planned, Planner, Stuck, plan::all_attempts,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_domain::{Amount, Intent, Timestamp, transfer::ReturnPurpose};
+use strongroom_domain::{
+    Amount, Intent, Spends, Timestamp, key::ActiveKey, transfer::TransferRequest,
+};
 
 /// The gate's answer about the present, from which orders are planned.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -20,6 +24,59 @@ pub struct Quote {
 
 /// The gate must begin an order within this many seconds. They are few, because a freeze can't stop a signed order.
 const START_WITHIN_S: u64 = 300;
+
+impl Planner for Lightning {
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        _: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: &Quote = &quote.read()?;
+        payer.check_balances(request, false)?;
+        let planned = order(&request.intent, request.intent.fee_cap, quote)?;
+        Ok((planned, Spends::Balance { own_pays_fee: false }))
+    }
+
+    /// Plans the next order after one that came to nothing. The node makes the payment at most once, so it needn't
+    /// wait.
+    fn replace(
+        &self,
+        _: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let attempts = stuck.attempts;
+        let obstacle = if stuck.cancels()? {
+            PlanError::not_yet("nobody can take a Lightning payment back")
+        } else {
+            match order(&attempts.request.intent, stuck.cap, quote) {
+                Ok(planned) => return Ok(planned),
+                Err(reason) => reason,
+            }
+        };
+        // The transfer has lapsed when the gate can't begin any of its orders any more.
+        let mut expires = None;
+        for attempt in all_attempts(attempts) {
+            let order = Order::parse(attempt.unsigned.as_slice()).map_err(PlanError::not_yet)?;
+            expires = expires.max(Some(order.start_before));
+        }
+        let last = Exclusion { uses: BTreeSet::new(), expires };
+        match last.final_expiry() {
+            Some(final_expiry) if quote.now < final_expiry => Err(PlanError::not_yet(format!(
+                "{obstacle}. Its money is available again at {final_expiry}"
+            ))),
+            Some(_) | None => Err(PlanError::Lapsed),
+        }
+    }
+
+    /// Nothing has to be swept, because all of a wallet's addresses share one balance.
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::Quote) -> Option<Amount> {
+        None
+    }
+}
 
 /// Plans an order that does what was approved.
 pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &Quote) -> Result<Planned, PlanError> {
@@ -43,40 +100,5 @@ pub(super) fn order(intent: &Intent, max_fee: Amount, quote: &Quote) -> Result<P
         Act::Return { to, amount, max_fee }
     };
     let order = Order { transfer: intent.transfer, start_before, act };
-    let unsigned = order.encode().map_err(PlanError::impossible)?;
-    Ok(Planned { unsigned: unsigned.into(), fee: max_fee })
-}
-
-/// Plans the next order after one that came to nothing. The node makes the payment at most once, so it needn't
-/// wait.
-pub(super) fn next(stuck: &Stuck<'_>, quote: &Quote) -> Result<Planned, PlanError> {
-    let attempts = stuck.attempts;
-    let obstacle = match stuck.returns {
-        None => match order(&attempts.request.intent, stuck.cap, quote) {
-            Ok(planned) => return Ok(planned),
-            Err(reason) => reason,
-        },
-        Some(ReturnPurpose::Cancellation) => {
-            PlanError::not_yet("nobody can take a Lightning payment back")
-        }
-        Some(ReturnPurpose::Child { .. }) => {
-            return Err(PlanError::not_yet("an order has no child"));
-        }
-    };
-    // The transfer has lapsed when the gate can't begin any of its orders any more.
-    let complete = attempts.complete.values().map(|signed| &signed.authorised);
-    let superseded = attempts.superseded.values().map(|superseded| &superseded.authorised);
-    let earlier = complete.chain(superseded).chain([&attempts.current]);
-    let expiries =
-        earlier.map(|attempt| Ok(Order::parse(attempt.unsigned.as_slice())?.start_before));
-    let expiries = expiries
-        .collect::<Result<BTreeSet<_>, crate::TransactionError>>()
-        .map_err(PlanError::not_yet)?;
-    let last = Exclusion { uses: BTreeSet::new(), expires: expiries.last().copied() };
-    match last.final_expiry() {
-        Some(final_expiry) if quote.now < final_expiry => Err(PlanError::not_yet(format!(
-            "{obstacle}. Its money is available again at {final_expiry}"
-        ))),
-        Some(_) | None => Err(PlanError::Lapsed),
-    }
+    Ok(Planned { unsigned: order.encode()?.into(), fee: max_fee })
 }

@@ -7,7 +7,7 @@ use super::{
     plan,
 };
 use crate::{
-    AddressError, Context, Family, PlanError, Stuck,
+    AddressError, Context, Family, PlanError, Planner as _, Stuck,
     check::tests::{NOW, World, refused},
 };
 use bitcoin::{
@@ -181,7 +181,7 @@ fn another_order_follows_only_while_the_invoice_is_valid() {
     world.judge(first.unsigned.clone()).unwrap();
     let next = |returns, seconds| {
         let stuck = Stuck { attempts: world.attempts(), returns, cap: world.intent.fee_cap };
-        plan::next(&stuck, &at(seconds))
+        Lightning.replace(&world.of(), &stuck, &crate::Quote::new(&at(seconds)))
     };
     let second = next(None, 301).unwrap();
     assert_ne!(second.unsigned, first.unsigned);

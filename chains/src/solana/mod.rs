@@ -21,17 +21,14 @@ pub use signed::{blockhash, opened_account_indices, receipt};
 pub use token::{asset_of, mint_of};
 
 use crate::{
-    AddressError, Context, Decoded, Estimate, Family, KeyAddressError, KeyError, Payer, Payment,
-    PlanError, Planned, Sender, SignedTx, SigningPayload, Stuck, TransactionError,
+    AddressError, Context, Decoded, Family, KeyAddressError, KeyError, Payment, Sender, SignedTx,
+    SigningPayload, TokenPublic, TransactionError,
     ed25519::{self, key_at},
-    family::bad,
+    family::{bad, check_count},
 };
-use std::collections::BTreeMap;
+use bitcoin::base58;
 use strongroom_domain::{
-    Address, AddressPath, Amount, Asset, Bytes, Network, Spends, TokenId,
-    key::{ActiveKey, Protocol},
-    transfer::TransferRequest,
-    wallet::SingleUse,
+    Address, AddressPath, Amount, Asset, Bytes, Network, TokenId, key::Protocol, wallet::SingleUse,
 };
 use transaction::{Pays, Transaction};
 
@@ -80,7 +77,45 @@ impl Family for Solana {
     }
 
     fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-        decode(context, unsigned)
+        let transfer =
+            context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
+        let own_key = own_key(context.sender())?;
+        let from = context.sender().ed25519_key().map_err(bad)?;
+        let transaction = Transaction::parse(unsigned.as_slice(), own_key, transfer)?;
+        let (payments, coins) = match &transaction.pays {
+            None => (Vec::new(), 0),
+            Some(pays) => {
+                (vec![payment(context, pays)?], if pays.token.is_some() { 0 } else { pays.amount })
+            }
+        };
+        // The address that pays coins also pays the network. For tokens, the wallet's own address does.
+        let payers = match &transaction.pays {
+            None => vec![own_key, from],
+            Some(Pays { token: Some(_), .. }) => vec![own_key],
+            Some(Pays { token: None, .. }) => vec![from],
+        };
+        // Otherwise the money of other clients could pay.
+        if !payers.contains(&transaction.payer)
+            || transaction.pays.as_ref().is_some_and(|pays| pays.from != from)
+        {
+            return Err(bad("another address pays than the transfer's"));
+        }
+        let cost = transaction.cost()?;
+        let max_spent = cost.checked_add(Amount::new(coins.into()));
+        let max_spent = max_spent.ok_or_else(|| bad("payment and fee are above 2^128 lamports"))?;
+        let receipt = spell(&transaction.receipt()).map_err(bad)?;
+        let sign = transaction.signers()?.into_iter().map(|signer| SigningPayload {
+            path: if signer == own_key { None } else { ed25519::path_of(context.from) },
+            message: unsigned.0.clone(),
+        });
+        Ok(Decoded {
+            payments,
+            cost,
+            lost_if_failed: transaction.fee()?,
+            takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
+            sign: sign.collect(),
+            ..Decoded::default()
+        })
     }
 
     fn assemble(
@@ -89,43 +124,28 @@ impl Family for Solana {
         unsigned: &Bytes,
         signatures: &[[u8; 64]],
     ) -> Result<SignedTx, TransactionError> {
-        signed::assemble(sender, unsigned, signatures)
+        let signers = message::Message::parse(unsigned.as_slice())?.signers;
+        let own_keys = [own_key(sender)?, sender.ed25519_key().map_err(bad)?];
+        if let Some(stranger) = signers.iter().find(|signer| !own_keys.contains(signer)) {
+            let stranger = address::spell(stranger).map_err(bad)?;
+            return Err(bad(format!("{stranger} would have to sign, and it isn't the wallet's")));
+        }
+        check_count(signatures, signers.len())?;
+        let is_valid = |(signer, signature): (&Key, &[u8; 64])| {
+            TokenPublic::Ed25519(*signer).verifies(unsigned.as_slice(), signature)
+        };
+        if !signers.iter().zip(signatures).all(is_valid) {
+            return Err(bad("a signature does not verify under the key of the address that signs"));
+        }
+        let (Some(first), Ok(count)) = (signatures.first(), u8::try_from(signatures.len())) else {
+            return Err(bad("a transaction has at least one signature"));
+        };
+        let raw = [&[count][..], signatures.as_flattened(), unsigned.as_slice()].concat();
+        Ok(SignedTx { id: base58::encode(first), raw: raw.into() })
     }
 
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         signed::split(raw.as_slice()).map(|(signatures, _)| signatures.to_vec())
-    }
-
-    fn plan(
-        &self,
-        payer: &Payer,
-        request: &TransferRequest,
-        estimate: &Estimate,
-        quote: &crate::Quote,
-    ) -> Result<(Planned, Spends), PlanError> {
-        plan::first(payer, request, estimate, &quote.read()?)
-    }
-
-    fn replace(
-        &self,
-        context: &Context<'_>,
-        stuck: &Stuck<'_>,
-        quote: &crate::Quote,
-    ) -> Result<Planned, PlanError> {
-        plan::next(context, stuck, &quote.read()?)
-    }
-
-    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
-        Some(plan::sweep_fee(&quote.read().ok()?, false))
-    }
-
-    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
-        Some(plan::sweep_fee(&quote.read().ok()?, true))
-    }
-
-    /// No code runs, but accounts of programs exist that nobody could spend from. The node knows them.
-    fn has_contracts(&self) -> bool {
-        true
     }
 
     fn own_address_pays_for_tokens(&self) -> bool {
@@ -136,50 +156,6 @@ impl Family for Solana {
 /// The key of the wallet's own address.
 fn own_key(Sender { key, .. }: Sender<'_>) -> Result<Key, TransactionError> {
     key_at(key.plan.protocol, key.public_key.as_slice(), AddressPath::OWN).map_err(bad)
-}
-
-fn decode(context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-    let transfer = context.transfer.ok_or_else(|| bad("a transaction belongs to a transfer"))?;
-    let protocol = context.key.plan.protocol;
-    let own_key = own_key(context.sender())?;
-    let from = key_at(protocol, context.key.public_key.as_slice(), context.from).map_err(bad)?;
-    let transaction = Transaction::parse(unsigned.as_slice(), own_key, transfer)?;
-    let (payments, coins) = match &transaction.pays {
-        None => (Vec::new(), 0),
-        Some(pays) => {
-            (vec![payment(context, pays)?], if pays.token.is_some() { 0 } else { pays.amount })
-        }
-    };
-    // The address that pays coins also pays the network. For tokens, the wallet's own address does.
-    let payers = match &transaction.pays {
-        None => vec![own_key, from],
-        Some(Pays { token: Some(_), .. }) => vec![own_key],
-        Some(Pays { token: None, .. }) => vec![from],
-    };
-    // Otherwise the money of other clients could pay.
-    if !payers.contains(&transaction.payer)
-        || transaction.pays.as_ref().is_some_and(|pays| pays.from != from)
-    {
-        return Err(bad("another address pays than the transfer's"));
-    }
-    let cost = transaction.cost()?;
-    let max_spent = cost.checked_add(Amount::new(coins.into()));
-    let max_spent = max_spent.ok_or_else(|| bad("payment and fee are above 2^128 lamports"))?;
-    let receipt = spell(&transaction.receipt()).map_err(bad)?;
-    let sign = transaction.signers()?.into_iter().map(|signer| SigningPayload {
-        path: if signer == own_key { None } else { ed25519::path_of(context.from) },
-        message: unsigned.0.clone(),
-    });
-    Ok(Decoded {
-        payments,
-        cost,
-        lost_if_failed: transaction.fee()?,
-        takes: [(SingleUse::Receipt(receipt), max_spent)].into(),
-        change: BTreeMap::new(),
-        expires: None,
-        sign: sign.collect(),
-        id: None,
-    })
 }
 
 fn payment(context: &Context<'_>, pays: &Pays) -> Result<Payment, TransactionError> {

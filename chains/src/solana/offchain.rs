@@ -4,8 +4,7 @@
 
 use super::{Key, Solana, address};
 use crate::{
-    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError,
-    ed25519::{key_at, path_of},
+    Message, Messages, Sender, SigningPayload, TokenPublic, TransactionError, ed25519::path_of,
     family::bad,
 };
 use bitcoin::base58;
@@ -19,41 +18,27 @@ const MAX_CHARACTERS: usize = 88;
 
 impl Messages for Solana {
     fn message(&self, sender: Sender<'_>, text: &str) -> Result<Message, TransactionError> {
-        let key = key_at(sender.key.plan.protocol, sender.key.public_key.as_slice(), sender.from);
-        let key = key.map_err(bad)?;
+        let key = sender.ed25519_key().map_err(bad)?;
         let sign = SigningPayload { path: path_of(sender.from), message: encode(&key, text) };
         let address = address::spell(&key).map_err(bad)?;
         Ok(Message { address, exported_text: text.to_owned(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let address = self.message(sender, text)?.address;
-        let assembled = base58::encode(signature);
-        self.check_message(sender.network, &address, text, &assembled)?;
-        Ok(assembled)
+    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        vec![base58::encode(signature)]
     }
 
-    fn check_message(
-        &self,
-        network: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
-        let key = address::parse(network, address.as_str()).map_err(bad)?;
+    fn is_signed(&self, _: Network, address: &Address, text: &str, signature: &str) -> bool {
+        let Some(key) = address::decode(address.as_str()) else { return false };
         let short = Some(signature).filter(|text| text.len() <= MAX_CHARACTERS);
         let signed = short.and_then(|text| base58::decode(text).ok()).unwrap_or_default();
         // Clients' wallets sign the text itself, so both forms are valid.
         let messages = [encode(&key, text), text.as_bytes().to_vec()];
-        if messages.iter().any(|message| TokenPublic::Ed25519(key).verifies(message, &signed)) {
-            return Ok(());
-        }
-        Err(TransactionError(format!("this is not the signature of {address} for this text")))
+        messages.iter().any(|message| TokenPublic::Ed25519(key).verifies(message, &signed))
+    }
+
+    fn message_standard(&self) -> &'static str {
+        "sRFC 3, or the text itself"
     }
 }
 

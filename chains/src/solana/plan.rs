@@ -8,15 +8,16 @@
 //! come `from` a client's address. The address that pays SOL also pays the network. For tokens the `own` address does.
 
 use super::{
-    Key, MIN_BALANCE, address, token,
+    Key, MIN_BALANCE, Solana, address, token,
     transaction::{Mint, Pays, Transaction, cost},
 };
-use crate::{Context, Estimate, Payer, PlanError, Planned, Stuck, ed25519::key_at};
+use crate::{
+    Context, Estimate, Payer, PlanError, Planned, Planner, Stuck, ed25519::key_at, family::bad,
+};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AddressPath, Amount, Intent, Spends, Tokens, TransferId,
-    key::ActiveKey,
-    transfer::{ReturnPurpose, TransferRequest},
+    AddressPath, Amount, Intent, Spends, Tokens, TransferId, key::ActiveKey,
+    transfer::TransferRequest,
 };
 
 /// A node's answer about the present, from which transactions are planned.
@@ -41,66 +42,65 @@ const TOKEN_UNITS: u32 = 100_000;
 /// After others have expired, an attempt offers at most this many times the market's price.
 const MAX_MARKET_PRICES: u64 = 8;
 
-/// Plans the first attempt.
-pub(super) fn first(
-    payer: &Payer,
-    request: &TransferRequest,
-    estimate: &Estimate,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
-    let intent = &request.intent;
-    let from = request.sender();
-    let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
-    payer.check_balances(request, own_pays_fee)?;
-    if let Estimate::Fails { reason } = estimate {
-        return Err(PlanError::WouldFail(reason.clone()));
+impl Planner for Solana {
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        estimate: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let intent = &request.intent;
+        let from = request.sender();
+        let own_pays_fee = !intent.asset.is_native() && from != AddressPath::OWN;
+        payer.check_balances(request, own_pays_fee)?;
+        estimate.gas()?;
+        let keys = Keys::of(&payer.key, from)?;
+        let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, quote)?;
+        let market_price = quote.unit_price;
+        let offer = Offer { price: market_price, market_price, cap: intent.fee_cap };
+        let planned = pay(draft, intent, keys.from, &offer)?;
+        check_remainder(payer, request, planned.fee)?;
+        Ok((planned, Spends::Balance { own_pays_fee }))
     }
-    let keys = Keys::of(&payer.key, from)?;
-    let draft = keys.draft(intent.transfer, mint(intent, &payer.tokens)?, quote)?;
-    let market_price = quote.unit_price;
-    let offer = Offer { price: market_price, market_price, cap: intent.fee_cap };
-    let planned = pay(draft, intent, keys.from, &offer)?;
-    check_remainder(payer, request, planned.fee)?;
-    Ok((planned, Spends::Balance { own_pays_fee }))
-}
 
-/// Plans an attempt that creates the same receipt as the earlier ones.
-pub(super) fn next(
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
-    quote: &Quote,
-) -> Result<Planned, PlanError> {
-    let attempts = stuck.attempts;
-    let intent = &stuck.attempts.request.intent;
-    let keys = Keys::of(context.key, context.from)?;
-    let signed = attempts.complete.values().map(|signed| &signed.authorised);
-    let earlier = signed
-        .chain([&attempts.current])
-        .map(|attempt| Transaction::parse(attempt.unsigned.as_slice(), keys.own, intent.transfer));
-    let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
-    // Too low a price may be the reason why the last one came to nothing.
-    let highest = earlier.iter().map(|earlier| earlier.unit_price).max().unwrap_or_default();
-    let market_price = quote.unit_price;
-    let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
-    let price = market_price.max(highest.saturating_mul(2).min(max_price));
-    let offer = Offer { price, market_price, cap: stuck.cap };
-    let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, quote)?;
-    match stuck.returns {
-        None => pay(draft, intent, keys.from, &offer),
-        Some(ReturnPurpose::Cancellation) => {
-            let cancellation = Transaction { units: COIN_UNITS, pays: None, ..draft };
-            planned(&offer.add_to(cancellation)?)
-        }
-        Some(ReturnPurpose::Child { .. }) => {
-            Err(PlanError::not_yet("an account's transaction has no child"))
+    /// Plans an attempt that creates the same receipt as the earlier ones.
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let intent = &stuck.attempts.request.intent;
+        let keys = Keys::of(context.key, context.from)?;
+        let earlier =
+            stuck.earlier(|bytes| Transaction::parse(bytes, keys.own, intent.transfer))?;
+        // Too low a price may be the reason why the last one came to nothing.
+        let highest = earlier.iter().map(|earlier| earlier.unit_price).max().unwrap_or_default();
+        let market_price = quote.unit_price;
+        let max_price = market_price.saturating_mul(MAX_MARKET_PRICES);
+        let price = market_price.max(highest.saturating_mul(2).min(max_price));
+        let offer = Offer { price, market_price, cap: stuck.cap };
+        let draft = keys.draft(intent.transfer, mint(intent, context.tokens)?, quote)?;
+        if stuck.cancels()? {
+            planned(&offer.add_to(Transaction { units: COIN_UNITS, pays: None, ..draft })?)
+        } else {
+            pay(draft, intent, keys.from, &offer)
         }
     }
-}
 
-/// The fee of a sweep from a client's address, whose key signs besides that of the wallet's own.
-pub(super) fn sweep_fee(quote: &Quote, is_token: bool) -> Amount {
-    let units = if is_token { TOKEN_UNITS } else { COIN_UNITS };
-    cost(2, units, quote.unit_price, quote.rent, is_token)
+    /// A sweep has two signatures: that of the client's address, and that of the wallet's own.
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
+        let quote: Quote = quote.read().ok()?;
+        Some(cost(2, COIN_UNITS, quote.unit_price, quote.rent, false))
+    }
+
+    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
+        let quote: Quote = quote.read().ok()?;
+        Some(cost(2, TOKEN_UNITS, quote.unit_price, quote.rent, true))
+    }
 }
 
 /// The keys of the wallet's own address, and of the one that the money comes from.
@@ -111,13 +111,8 @@ struct Keys {
 
 impl Keys {
     fn of(key: &ActiveKey, from: AddressPath) -> Result<Self, PlanError> {
-        let at = |path| key_at(key.plan.protocol, key.public_key.as_slice(), path);
-        let own = at(AddressPath::OWN);
-        let from = at(from);
-        Ok(Self {
-            own: own.map_err(PlanError::impossible)?,
-            from: from.map_err(PlanError::impossible)?,
-        })
+        let key_at = |path| key_at(key.plan.protocol, key.public_key.as_slice(), path).map_err(bad);
+        Ok(Self { own: key_at(AddressPath::OWN)?, from: key_at(from)? })
     }
 
     /// A payment of nothing to the wallet itself, which offers nothing yet.
@@ -149,10 +144,7 @@ fn mint(intent: &Intent, tokens: &Tokens) -> Result<Option<Mint>, PlanError> {
         return Ok(None);
     }
     let mint = tokens.get(intent.asset).and_then(|token| token::mint(intent.network(), token));
-    let mint = mint.ok_or_else(|| {
-        PlanError::impossible(format!("the policy has no token {} of Solana", intent.asset))
-    })?;
-    Ok(Some(mint))
+    Ok(Some(mint.ok_or_else(|| bad(format!("the policy has no token {}", intent.asset)))?))
 }
 
 /// The price that an attempt offers for its execution. Prices are for each unit, in millionths of a lamport.
@@ -167,11 +159,9 @@ impl Offer {
     /// Adds the price to a transaction. Fails if the cap has no room for the market's price.
     fn add_to(&self, draft: Transaction) -> Result<Transaction, PlanError> {
         let Self { price, market_price, cap } = *self;
-        let at_market_price = Transaction { unit_price: market_price, ..draft.clone() };
-        let market_cost = at_market_price.cost().map_err(PlanError::impossible)?;
-        let offered = draft.offering(price, cap).map_err(PlanError::impossible)?;
-        let offered = offered.filter(|offered| offered.unit_price >= market_price);
-        offered.ok_or_else(|| {
+        let market_cost = Transaction { unit_price: market_price, ..draft.clone() }.cost()?;
+        let offered = draft.offering(price, cap)?;
+        offered.filter(|offered| offered.unit_price >= market_price).ok_or_else(|| {
             PlanError::above_fee_cap(format!(
                 "it costs {market_cost} lamports now, and {cap} are left of the fee cap"
             ))
@@ -186,19 +176,16 @@ fn pay(
     offer: &Offer,
 ) -> Result<Planned, PlanError> {
     let offered = offer.add_to(draft)?;
-    let arrives = intent.amount_after_fee(offered.cost().map_err(PlanError::impossible)?)?;
+    let arrives = intent.amount_after_fee(offered.cost()?)?;
     let amount = u64::try_from(arrives.units())
         .map_err(|_| PlanError::impossible("no account can hold more than 2^64 base units"))?;
-    let to = address::parse(intent.network(), intent.destination.as_str());
-    let to = to.map_err(PlanError::impossible)?;
+    let to = address::parse(intent.network(), intent.destination.as_str()).map_err(bad)?;
     let token = offered.pays.as_ref().and_then(|pays| pays.token);
     planned(&Transaction { pays: Some(Pays { from, to, amount, token }), ..offered })
 }
 
 fn planned(transaction: &Transaction) -> Result<Planned, PlanError> {
-    let unsigned = transaction.encode().map_err(PlanError::impossible)?;
-    let fee = transaction.cost().map_err(PlanError::impossible)?;
-    Ok(Planned { unsigned: unsigned.into(), fee })
+    Ok(Planned { unsigned: transaction.encode()?.into(), fee: transaction.cost()? })
 }
 
 /// Checks that the address that pays the network keeps either nothing or what each account must have.

@@ -14,9 +14,7 @@ const STANDARDS: [(&str, Key); 2] = [("token", TOKEN), ("token22", TOKEN_2022)];
 /// Checks that wallets can hold such a token.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if program_of(id).is_none() {
-        let actual = id.standard().to_owned();
-        let expected = "token or token22".to_owned();
-        return Err(AddressError::TokenStandard { network, actual, expected });
+        return Err(AddressError::token_standard(network, id, "token or token22"));
     }
     address::parse(network, id.contract().as_str())?;
     Ok(id.clone())

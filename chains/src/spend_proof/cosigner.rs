@@ -4,11 +4,11 @@
 use super::{PROOF_BRANCH, SpendProofError, digest};
 use crate::bitcoin::{
     SECP,
-    multisig::{Descriptor, KeyExpression, Shape},
+    multisig::{Descriptor, KeyExpression},
 };
 use bitcoin::{
     bip32::ChildNumber,
-    secp256k1::{Message, PublicKey, ecdsa, schnorr},
+    secp256k1::PublicKey,
     sign_message::{MessageSignature, signed_msg_hash},
 };
 use strongroom_domain::Bytes;
@@ -30,8 +30,7 @@ pub fn verify_cosigner(
     let public = proving_key(key, epoch).ok_or_else(refuse)?;
     let is_valid = match (signature.array::<64>(), signature.array::<65>()) {
         (Some(signature), _) => {
-            let message = Message::from_digest(digest(statement));
-            verify_digest(descriptor.shape(), &message, &signature, &public)
+            descriptor.shape().verifies(&public, &digest(statement), &signature)
         }
         // A fixed key is also the key of every address, and its owner may have signed such a
         // message for another purpose.
@@ -48,24 +47,6 @@ fn proving_key(key: &KeyExpression, epoch: u32) -> Option<PublicKey> {
             let steps = [PROOF_BRANCH, epoch].map(ChildNumber::from_normal_idx);
             let [Ok(branch), Ok(epoch)] = steps else { return None };
             Some(xpub.derive_pub(&*SECP, &[branch, epoch]).ok()?.public_key)
-        }
-    }
-}
-
-fn verify_digest(
-    shape: Shape,
-    message: &Message,
-    signature: &[u8; 64],
-    public: &PublicKey,
-) -> bool {
-    match shape {
-        // libsecp256k1 accepts only a low s.
-        Shape::P2wsh => ecdsa::Signature::from_compact(signature)
-            .is_ok_and(|signature| SECP.verify_ecdsa(message, &signature, public).is_ok()),
-        Shape::P2tr => {
-            let (public, _parity) = public.x_only_public_key();
-            schnorr::Signature::from_slice(signature)
-                .is_ok_and(|signature| SECP.verify_schnorr(&signature, message, &public).is_ok())
         }
     }
 }

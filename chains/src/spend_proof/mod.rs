@@ -4,18 +4,17 @@
 //! What a key signs is never a transaction's digest, and a group key on secp256k1 signs with a child
 //! that has no address.
 
-use sha2::{Digest, Sha256};
-use strongroom_domain::{
-    Bytes, KeyId, State,
-    key::{ActiveKey, Protocol, Proven},
-    statement,
-};
-
 use crate::{
     TokenPublic,
     bitcoin::multisig::Places,
     frost::{GroupKey, KeyPath, verify},
     threshold::SigningPayload,
+};
+use sha2::{Digest, Sha256};
+use strongroom_domain::{
+    Bytes, KeyId, State,
+    key::{ActiveKey, Custody, Protocol, Proven},
+    statement,
 };
 
 mod cosigner;
@@ -43,8 +42,6 @@ pub enum SpendProofError {
         /// Counts from 1.
         place: usize,
     },
-    #[error("the spend proof of a {} key can't be verified by this function", protocol.name())]
-    Unknown { protocol: Protocol },
 }
 
 /// SHA-256 of the domain, a zero byte and the statement
@@ -88,78 +85,42 @@ pub fn verify_proof(
     signatures: &[Bytes],
 ) -> Result<(), SpendProofError> {
     let protocol = active.plan.protocol;
-    match protocol {
-        Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
-            let places = Places::of_key(active).map_err(|_| SpendProofError::Key { protocol })?;
-            let wanted = places.descriptor.keys().len();
-            let actual = signatures.len();
-            if wanted != actual {
-                return Err(SpendProofError::Count { wanted, actual });
-            }
-            let mut numbered = signatures.iter().enumerate();
-            numbered.try_for_each(|(place, signature)| {
-                verify_cosigner(&places.descriptor, place, epoch, statement, signature)
-            })
-        }
-        Protocol::FrostSecp256k1Tr
-        | Protocol::FrostEd25519
-        | Protocol::Dkls23Secp256k1
-        | Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519 => {
-            let [signature] = signatures else {
-                return Err(SpendProofError::Count { wanted: 1, actual: signatures.len() });
-            };
-            let digest = digest(statement);
-            if verify_signature(protocol, &active.public_key, epoch, &digest, signature)? {
-                Ok(())
-            } else {
-                Err(SpendProofError::Signature { place: 1 })
-            }
-        }
+    let actual = signatures.len();
+    if protocol.custody() != Custody::Cosigners {
+        let [signature] = signatures else {
+            return Err(SpendProofError::Count { wanted: 1, actual });
+        };
+        let is_valid = is_signed(active, epoch, &digest(statement), signature);
+        let is_valid = is_valid.ok_or(SpendProofError::Key { protocol })?;
+        return if is_valid { Ok(()) } else { Err(SpendProofError::Signature { place: 1 }) };
     }
+    let places = Places::of_key(active).map_err(|_| SpendProofError::Key { protocol })?;
+    let wanted = places.descriptor.keys().len();
+    if wanted != actual {
+        return Err(SpendProofError::Count { wanted, actual });
+    }
+    signatures.iter().enumerate().try_for_each(|(place, signature)| {
+        verify_cosigner(&places.descriptor, place, epoch, statement, signature)
+    })
 }
 
-fn verify_signature(
-    protocol: Protocol,
-    public_key: &Bytes,
-    epoch: u32,
-    digest: &[u8; 32],
-    signature: &Bytes,
-) -> Result<bool, SpendProofError> {
-    let no_key = SpendProofError::Key { protocol };
-    // Signatures by a key itself are verified alike, whether a device or several holders made them.
-    let verified_as = match protocol {
-        Protocol::FrostSecp256k1Tr => {
-            let group = GroupKey::from_bytes(public_key.as_slice());
-            let child = group.and_then(|group| group.child(path(epoch))).map_err(|_| no_key)?;
-            let signature_bytes = signature.array::<64>();
-            return Ok(signature_bytes
-                .is_some_and(|sig| verify(&child.output_key(), digest, &sig).is_ok()));
-        }
-        // An ECDSA key signs with the same child as its holders derive (BIP 32, CKDpub).
-        Protocol::Dkls23Secp256k1 => {
-            let group = GroupKey::from_bytes(public_key.as_slice());
-            let child = group.and_then(|group| group.child(path(epoch))).map_err(|_| no_key)?;
-            return Ok(
-                TokenPublic::Secp256k1(child.to_bytes()).verifies(digest, signature.as_slice())
-            );
-        }
+/// Verifies the signature of a key without cosigners. `None` if the public key is not one of its protocol.
+fn is_signed(active: &ActiveKey, epoch: u32, digest: &[u8; 32], signature: &Bytes) -> Option<bool> {
+    let protocol = active.plan.protocol;
+    let child = || GroupKey::from_bytes(active.public_key.as_slice()).ok()?.child(path(epoch)).ok();
+    if protocol == Protocol::FrostSecp256k1Tr {
+        let key = child()?.output_key();
+        return Some(signature.array().is_some_and(|signed| verify(&key, digest, &signed).is_ok()));
+    }
+    let public = if protocol == Protocol::Dkls23Secp256k1 {
+        TokenPublic::Secp256k1(child()?.to_bytes())
+    } else if protocol == Protocol::FrostEd25519 {
         // See `payload`: the group key itself signs, like a device's key.
-        Protocol::FrostEd25519 => Protocol::VaultEd25519,
-        Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519 => protocol,
-        Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
-            return Err(SpendProofError::Unknown { protocol });
-        }
+        TokenPublic::parse(Protocol::VaultEd25519, &active.public_key).ok()?
+    } else {
+        TokenPublic::parse(protocol, &active.public_key).ok()?
     };
-    let public = TokenPublic::parse(verified_as, public_key).map_err(|_| no_key)?;
-    Ok(public.verifies(digest, signature.as_slice()))
+    Some(public.verifies(digest, signature.as_slice()))
 }
 
 #[cfg(test)]

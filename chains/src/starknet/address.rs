@@ -1,11 +1,11 @@
 //! Addresses: 64 hexadecimal digits. Mixed case in their letters is a checksum, as wallets and starknet.js write it.
+//!
+//! An address is that of an account contract, whose class depends on the network.
 
-use super::{
-    hash::{Word, ZERO, halves, keccak, pedersen, word},
-    network::Chain,
-};
-use crate::{AddressError, KeyError};
+use super::hash::{Word, ZERO, halves, keccak, pedersen, word};
+use crate::{AddressError, KeyError, TransactionError, ethereum::with_checksum};
 use k256::{PublicKey, elliptic_curve::sec1::ToEncodedPoint};
+use starknet_types_core::felt::Felt;
 use strongroom_domain::{Address, Network};
 
 /// A part of every address, by which one key could have several. Each of our keys has one.
@@ -75,10 +75,33 @@ pub fn parse(network: Network, text: &str) -> Result<Word, AddressError> {
 /// Writes an address with its checksum: a letter is in upper case if the same digit of the address's hash is 8 or more.
 pub fn spell(address: &Word) -> Result<Address, AddressError> {
     let significant: Vec<u8> = address.iter().copied().skip_while(|byte| *byte == 0).collect();
-    let digits = hex::encode(address);
-    let hash_digits = hex::encode(keccak(&significant));
-    let spelt = digits.chars().zip(hash_digits.chars()).map(|(digit, hash_digit)| {
-        if hash_digit >= '8' { digit.to_ascii_uppercase() } else { digit }
-    });
-    Ok(format!("0x{}", spelt.collect::<String>()).parse()?)
+    with_checksum(address, &keccak(&significant))
+}
+
+/// The hash of `EthAccountUpgradeable` of OpenZeppelin's Contracts for Cairo 3.0.0. It verifies signatures of secp256k1.
+const ACCOUNT_CLASS: Felt =
+    Felt::from_hex_unwrap("0x000b5bcc16b8b0d86c24996e22206f6071bb8d7307837a02720f0ce2fa1b3d7c");
+
+/// The hash of `tests/src/regtest/starknet-account.cairo`, which has the same interface.
+const TEST_ACCOUNT_CLASS: Felt =
+    Felt::from_hex_unwrap("0x067d50d9767505b4e1c62d25d36c66af27f3aa7955d2734f3473c5b439d0a094");
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Chain {
+    /// Part of every signed message.
+    pub(super) id: Word,
+    /// The hash of the account contract's class. An address is bound to it.
+    pub(super) class: Word,
+}
+
+impl Chain {
+    /// Fails if `network` is not a Starknet network.
+    pub(super) fn of(network: Network) -> Result<Self, TransactionError> {
+        if network.namespace() != "starknet" {
+            return Err(TransactionError(format!("{network} is not a Starknet network")));
+        }
+        let is_dev = network == Network::STARKNET_DEV;
+        let class = if is_dev { TEST_ACCOUNT_CLASS } else { ACCOUNT_CLASS };
+        Ok(Self { id: word(network.reference().as_bytes()), class: class.to_bytes_be() })
+    }
 }

@@ -1,6 +1,6 @@
 //! Starknet's numbers, which are below 2^252, and its hashes.
 
-use crate::ethereum::keccak256;
+use crate::ethereum::{keccak256, right_aligned};
 use starknet_types_core::{
     felt::Felt,
     hash::{Pedersen, Poseidon, StarkHash},
@@ -13,11 +13,7 @@ pub(super) const ZERO: Word = [0; 32];
 
 /// Reads at most 32 bytes as a number. Starknet does the same with short texts.
 pub(super) fn word(bytes: &[u8]) -> Word {
-    let mut word = ZERO;
-    for (target, byte) in word.iter_mut().rev().zip(bytes.iter().rev()) {
-        *target = *byte;
-    }
-    word
+    right_aligned(bytes)
 }
 
 pub(super) fn number(units: u128) -> Word {

@@ -4,14 +4,13 @@
 
 use super::{
     Starknet, account,
-    address::{Account, parse},
+    address::{Account, Chain, parse},
     hash::{Word, keccak, number, poseidon, word},
-    network::Chain,
     spell,
 };
 use crate::{
     Message, Messages, Sender, SigningPayload, TransactionError,
-    ethereum::{SignatureWithParity, signer_of, with_parity},
+    ethereum::{SignatureWithParity, signer_of},
     family::bad,
 };
 use serde_json::{Value, json};
@@ -28,35 +27,20 @@ impl Messages for Starknet {
         Ok(Message { address, exported_text: typed_data(sender.network, text).to_string(), sign })
     }
 
-    fn assemble_message(
-        &self,
-        sender: Sender<'_>,
-        text: &str,
-        signature: &[u8; 64],
-    ) -> Result<String, TransactionError> {
-        let account = account(sender)?;
-        let hash = hash(&account.chain, &account.address, text);
-        Ok(with_parity(&account.key, &hash, signature).map_err(bad)?.to_string())
+    fn spellings(&self, _: Sender<'_>, _: &str, signature: &[u8; 64]) -> Vec<String> {
+        SignatureWithParity::spellings(signature)
     }
 
-    fn check_message(
-        &self,
-        network: Network,
-        address: &Address,
-        text: &str,
-        signature: &str,
-    ) -> Result<(), TransactionError> {
-        let invalid =
-            || bad(format!("this is not the signature of {address} for this text (SNIP-12)"));
-        let parsed = parse(network, address.as_str()).map_err(|_| invalid())?;
-        let signature = SignatureWithParity::parse(signature).ok_or_else(invalid)?;
-        let key = signer_of(&hash(&Chain::of(network)?, &parsed, text), &signature);
-        let account = key.and_then(|key| Account::of(network, &key).ok());
-        if account.is_some_and(|account| account.address == parsed) {
-            Ok(())
-        } else {
-            Err(invalid())
-        }
+    fn is_signed(&self, network: Network, address: &Address, text: &str, signature: &str) -> bool {
+        let Ok(chain) = Chain::of(network) else { return false };
+        let Ok(parsed) = parse(network, address.as_str()) else { return false };
+        let signature = SignatureWithParity::parse(signature);
+        let key = signature.and_then(|signed| signer_of(&hash(&chain, &parsed, text), &signed));
+        key.is_some_and(|key| Account::of(network, &key).is_ok_and(|own| own.address == parsed))
+    }
+
+    fn message_standard(&self) -> &'static str {
+        "SNIP-12"
     }
 }
 

@@ -3,14 +3,15 @@
 //! must be deployed before it.
 
 use super::{
-    account, token,
-    transaction::{Bound, Bounds, Transaction, cost},
+    Starknet, account, token,
+    transaction::{self, Bound, Bounds, Transaction, cost},
 };
-use crate::{Context, Estimate, Payer, Payment, PlanError, Planned, Sender, Stuck};
+use crate::{
+    Context, Estimate, Payer, Payment, PlanError, Planned, Planner, Sender, Stuck, family::bad,
+};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Intent, Spends, Tokens,
-    transfer::{ReturnPurpose, TransferRequest},
+    Amount, Bytes, Intent, Network, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
 /// The last block's prices for a unit of each resource, in fri.
@@ -39,74 +40,77 @@ const OFFER_PERCENT: u128 = 200;
 /// A replacement must raise the price of L2 gas by this many per cent, or nodes keep the earlier transaction.
 const MIN_INCREASE_PERCENT: u128 = 10;
 
-/// Plans the first attempt.
-pub(super) fn first(
-    payer: &Payer,
-    request: &TransferRequest,
-    estimate: &Estimate,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
-    payer.check_balances(request, false)?;
-    let gas = match estimate {
+impl Planner for Starknet {
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        estimate: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: &Quote = &quote.read()?;
+        payer.check_balances(request, false)?;
         // The node tries payments without checking a signature, so `ACCOUNT_GAS` is added for that below. A quarter
         // more, because the contract's state can change before the payment arrives.
-        Estimate::Succeeds { gas } => gas.saturating_add(gas.div_ceil(4)),
-        Estimate::Fails { reason } => return Err(PlanError::WouldFail(reason.clone())),
-    };
-    let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
-    let offer = Offer {
-        quote,
-        gas: ACCOUNT_GAS.saturating_add(gas),
-        nonce: network_nonce(ledger_nonce)?,
-        min_price: 0,
-        cap: request.intent.fee_cap,
-    };
-    let sender =
-        Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
-    let planned = offer.plan(sender, Some((&request.intent, &payer.tokens)))?;
-    Ok((planned, Spends::AccountNonce(ledger_nonce)))
-}
+        let used = estimate.gas()?;
+        let gas = used.saturating_add(used.div_ceil(4));
+        let ledger_nonce = payer.funds.balance()?.at(request.sender()).lowest_nonce();
+        let offer = Offer {
+            quote,
+            gas: ACCOUNT_GAS.saturating_add(gas),
+            // The ledger's nonces begin with 0 for the first payment. On the network, 0 is the account's deployment.
+            nonce: ledger_nonce
+                .checked_add(1)
+                .ok_or_else(|| bad("the account has no nonce left"))?,
+            min_price: 0,
+            cap: request.intent.fee_cap,
+        };
+        let sender =
+            Sender { network: request.intent.network(), key: &payer.key, from: request.sender() };
+        let planned = offer.plan(sender, Some((&request.intent, &payer.tokens)))?;
+        Ok((planned, Spends::AccountNonce(ledger_nonce)))
+    }
 
-/// The ledger's nonces begin with 0 for the first payment. On the network, 0 is the account's deployment.
-fn network_nonce(ledger_nonce: u64) -> Result<u64, PlanError> {
-    ledger_nonce
-        .checked_add(1)
-        .ok_or_else(|| PlanError::impossible("the account has no nonce left"))
-}
+    /// Plans an attempt with the same nonce as the earlier ones.
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let sender = context.sender();
+        let account = account(sender).map_err(PlanError::not_yet)?;
+        let earlier = stuck.earlier(|bytes| Transaction::parse(&account, bytes))?;
+        let prices = earlier.iter().map(|transaction| transaction.l2_gas().price);
+        let amounts = earlier.iter().map(|transaction| transaction.l2_gas().max_amount);
+        let gas = amounts.max().unwrap_or(ACCOUNT_GAS);
+        let nonce = earlier.first().map(|transaction| transaction.nonce);
+        let offer = Offer {
+            quote,
+            gas,
+            nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt"))?,
+            min_price: raised(prices.max().unwrap_or_default()),
+            cap: stuck.cap,
+        };
+        let pays = !stuck.cancels()?;
+        offer.plan(sender, pays.then_some((&stuck.attempts.request.intent, context.tokens)))
+    }
 
-/// Plans an attempt with the same nonce as the earlier ones.
-pub(super) fn next(
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
-    quote: &Quote,
-) -> Result<Planned, PlanError> {
-    let attempts = stuck.attempts;
-    let sender = context.sender();
-    let account = account(sender).map_err(PlanError::not_yet)?;
-    let signed = attempts.complete.values().map(|signed| &signed.authorised);
-    let earlier = signed.chain([&attempts.current]);
-    let earlier = earlier.map(|attempt| Transaction::parse(&account, attempt.unsigned.as_slice()));
-    let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
-    let prices = earlier.iter().map(|transaction| transaction.l2_gas().price);
-    let gas = earlier
-        .iter()
-        .map(|transaction| transaction.l2_gas().max_amount)
-        .max()
-        .unwrap_or(ACCOUNT_GAS);
-    let nonce = earlier.first().map(|transaction| transaction.nonce);
-    let offer = Offer {
-        quote,
-        gas,
-        nonce: nonce.ok_or_else(|| PlanError::not_yet("there is no earlier attempt"))?,
-        min_price: raised(prices.max().unwrap_or_default()),
-        cap: stuck.cap,
-    };
-    match stuck.returns {
-        None => offer.plan(sender, Some((&attempts.request.intent, context.tokens))),
-        Some(ReturnPurpose::Cancellation) => offer.plan(sender, None),
-        Some(ReturnPurpose::Child { .. }) => {
-            Err(PlanError::not_yet("an account's transaction has no child"))
-        }
+    fn is_outbid(&self, _: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
+        let quote: Quote = quote.read().ok()?;
+        let offered = transaction::bounds(unsigned.as_slice())?;
+        let block_prices = [quote.l1_gas, quote.l2_gas, quote.l1_data_gas];
+        Some(offered.iter().zip(block_prices).any(|(bound, price)| bound.price < price))
+    }
+
+    /// A sweep may be the address's first payment, which comes with the deployment of its account.
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, quote: &crate::Quote) -> Option<Amount> {
+        self.token_sweep_fee(quote)
+    }
+
+    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
+        cost(&bounds(&quote.read().ok()?, ACCOUNT_GAS, OFFER_PERCENT)?, true)
     }
 }
 
@@ -144,12 +148,8 @@ impl Offer<'_> {
         let current_cost = current_cost.ok_or_else(|| above_cap(Amount::new(u128::MAX)))?;
         let min_percent =
             self.min_price.saturating_mul(100).div_ceil(self.quote.l2_gas.max(1)).max(100);
-        let max_percent = self
-            .cap
-            .units()
-            .saturating_mul(100)
-            .checked_div(current_cost.units())
-            .unwrap_or(min_percent);
+        let scaled_cap = self.cap.units().saturating_mul(100);
+        let max_percent = scaled_cap.checked_div(current_cost.units()).unwrap_or(min_percent);
         if max_percent < min_percent {
             return Err(above_cap(Amount::new(
                 current_cost.units().saturating_mul(min_percent).div_ceil(100),
@@ -189,15 +189,4 @@ fn bounds(quote: &Quote, gas: u64, percent: u128) -> Option<Bounds> {
         bound_at(gas, quote.l2_gas)?,
         bound_at(DATA_GAS, quote.l1_data_gas)?,
     ])
-}
-
-/// Whether the last block took more for a resource than this transaction offers.
-pub(super) fn is_outbid(bounds: &Bounds, quote: &Quote) -> bool {
-    let block_prices = [quote.l1_gas, quote.l2_gas, quote.l1_data_gas];
-    bounds.iter().zip(block_prices).any(|(bound, price)| bound.price < price)
-}
-
-/// The fee of an address's first payment, with the deployment of its account.
-pub(super) fn sweep_fee(quote: &Quote) -> Option<Amount> {
-    cost(&bounds(quote, ACCOUNT_GAS, OFFER_PERCENT)?, true)
 }

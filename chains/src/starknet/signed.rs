@@ -1,41 +1,17 @@
 //! Signed transactions: the account's key, its signatures and the transaction. Nodes take them as JSON.
 
 use super::{
-    account,
     address::{Account, SALT},
     hash::{Word, halves, number},
     token,
     transaction::{Bound, Bounds, Transaction},
 };
-use crate::{Payment, Sender, SignedTx, TransactionError, ethereum::with_parity, family::bad};
+use crate::Payment;
 use serde_json::{Value, json};
-use strongroom_domain::{Address, Bytes, Network, Tokens};
+use strongroom_domain::{Address, Network, Tokens};
 
 /// *r*, *s*, and the byte that says which of two keys made them.
 type Signature = [u8; 65];
-
-pub(super) fn assemble(
-    sender: Sender<'_>,
-    unsigned: &Bytes,
-    signatures: &[[u8; 64]],
-) -> Result<SignedTx, TransactionError> {
-    let account = account(sender)?;
-    let transaction = Transaction::parse(&account, unsigned.as_slice())?;
-    let messages = transaction.messages(&account);
-    if messages.len() != signatures.len() {
-        let actual = signatures.len();
-        let expected = messages.len();
-        return Err(bad(format!("{actual} signatures; expected {expected}")));
-    }
-    let mut raw = account.key.to_vec();
-    raw.push(u8::try_from(signatures.len()).map_err(bad)?);
-    for (message, signature) in messages.iter().zip(signatures) {
-        let signature = with_parity(&account.key, message, signature).map_err(bad)?;
-        raw.extend(signature.to_bytes());
-    }
-    raw.extend(unsigned.as_slice());
-    Ok(SignedTx { raw: raw.into(), id: hex::encode(transaction.hash(&account)) })
-}
 
 /// Splits a signed transaction into the key, the signatures and the unsigned transaction.
 pub(super) fn split(raw: &[u8]) -> Option<(&[u8; 33], &[Signature], &[u8])> {
@@ -121,11 +97,7 @@ fn with_common_fields(
     nonce: u64,
     signature: Option<&Signature>,
 ) -> Value {
-    let bound = |Bound { max_amount, price }: Bound| {
-        let max_amount = format!("{max_amount:#x}");
-        let price = format!("{price:#x}");
-        json!({ "max_amount": max_amount, "max_price_per_unit": price })
-    };
+    let bound = |Bound { max_amount, price }: Bound| json!({ "max_amount": format!("{max_amount:#x}"), "max_price_per_unit": format!("{price:#x}") });
     let [l1, l2, data] = bounds.map(bound);
     let common = json!({
         "version": "0x3",

@@ -3,12 +3,12 @@
 //! vectors come from.
 
 use super::{
-    AccountDeployment, Quote, Starknet, account, plan, signed, submission, token,
+    AccountDeployment, Quote, Starknet, account, signed, submission, token,
     transaction::{Bound, Pays, Transaction},
     trial,
 };
 use crate::{
-    AddressError, Context, Family, Payment, PlanError, Stuck, address_of,
+    AddressError, Context, Family, Payment, PlanError, Planner as _, Stuck, address_of,
     check::tests::{NONCE, World, refused, sign},
     parse_address, parse_token,
 };
@@ -193,7 +193,7 @@ fn a_replacement_pays_a_tenth_more_for_gas_at_the_same_nonce() {
     let quote = Quote { l1_gas: 50, l2_gas: 30, l1_data_gas: 1 };
     let next = |returns, cap| {
         let stuck = Stuck { attempts: world.attempts(), returns, cap: Amount::new(cap) };
-        plan::next(&world.of(), &stuck, &quote)
+        Starknet.replace(&world.of(), &stuck, &crate::Quote::new(&quote))
     };
     for returns in [None, Some(ReturnPurpose::Cancellation)] {
         // The market's price is 60, of which 44 are needed: a tenth more than 40.

@@ -73,15 +73,11 @@ fn verifies(
     signature: &[u8; 64],
 ) -> Result<bool, CombineError> {
     let damaged = |error: crate::frost::FrostError| CombineError::Key(error.to_string());
-    let hash: &[u8; 32] = payload
-        .message
-        .as_slice()
-        .try_into()
-        .map_err(|_length| CombineError::Unsignable("ECDSA signs a hash of 32 bytes"))?;
+    let hash = payload.hash().ok_or(CombineError::Unsignable("ECDSA signs a hash of 32 bytes"))?;
     let key = GroupKey::from_bytes(public_key).map_err(damaged)?;
     let point = match payload.path {
         Some(path) => key.child(path).map_err(damaged)?.to_bytes(),
         None => key.to_bytes(),
     };
-    Ok(TokenPublic::Secp256k1(point).verifies(hash, signature))
+    Ok(TokenPublic::Secp256k1(point).verifies(&hash, signature))
 }

@@ -4,20 +4,18 @@
 
 #![allow(clippy::arithmetic_side_effects, reason = "arithmetic on the curve can't overflow")]
 
-use std::collections::{BTreeMap, BTreeSet};
-
+use super::{ByParticipant, CombineError, PublicKey, SigningPayload};
+use crate::{
+    TokenPublic, ed25519,
+    frost::{GroupKey, KeyPath, verify},
+};
 use frost_core::{
     CheaterDetection, Ciphersuite, Field, Group, Identifier, SigningPackage, VerifyingKey,
     keys::{PublicKeyPackage, VerifyingShare},
     round1::SigningCommitments,
     round2::SignatureShare,
 };
-
-use super::{ByParticipant, CombineError, PublicKey, SigningPayload};
-use crate::{
-    ed25519,
-    frost::{GroupKey, KeyPath, verify},
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub type Taproot = frost_secp256k1_tr::Secp256K1Sha256TR;
 pub type Ed25519 = frost_ed25519::Ed25519Sha512;
@@ -50,9 +48,9 @@ impl Suite for Taproot {
             return Err(CombineError::Unsignable("a Taproot key signs only with its children"));
         };
         let child = GroupKey::from_bytes(public_key).and_then(|key| key.child(path));
-        let offset = child.map_err(|error| CombineError::Key(error.to_string()))?.offset();
+        let offset = child.map_err(damaged)?.offset();
         let offset = <<Self as Ciphersuite>::Group as Group>::Field::deserialize(&offset);
-        offset.map(Some).map_err(|error| CombineError::Key(error.to_string()))
+        offset.map(Some).map_err(damaged)
     }
 
     /// BIP 341: an output commits to an empty script tree.
@@ -81,10 +79,7 @@ impl Suite for Ed25519 {
 
     fn verifies(public_key: &[u8], payload: &SigningPayload, signature: &[u8; 64]) -> bool {
         let key = public_key.try_into().ok().and_then(|key| ed25519::child(key, payload.path).ok());
-        let Some(key) = key else { return false };
-        let signature = ed25519_dalek::Signature::from_bytes(signature);
-        ed25519_dalek::VerifyingKey::from_bytes(&key)
-            .is_ok_and(|key| key.verify_strict(&payload.message, &signature).is_ok())
+        key.is_some_and(|key| TokenPublic::Ed25519(key).verifies(&payload.message, signature))
     }
 }
 
@@ -177,11 +172,7 @@ pub fn signing_packages<C: Ciphersuite>(
         }
     }
     let packages = by_payload.into_iter().zip(payloads);
-    Ok(packages
-        .map(|(payload_commitments, payload)| {
-            SigningPackage::new(payload_commitments, &payload.message)
-        })
-        .collect())
+    Ok(packages.map(|(signers, payload)| SigningPackage::new(signers, &payload.message)).collect())
 }
 
 /// Combines the partial signatures for each payload. The error names a signer that sent an invalid one.
@@ -202,8 +193,8 @@ pub(super) fn combine<C: Suite>(
         return Err(CombineError::Unsignable("there are fewer signers than the key's threshold"));
     }
     let mut signatures = Vec::with_capacity(payloads.len());
-    for (index, signing) in signing_packages::<C>(commitments, payloads)?.iter().enumerate() {
-        let payload = payloads.get(index).ok_or(CombineError::Unsignable("no such payload"))?;
+    let packages = signing_packages::<C>(commitments, payloads)?;
+    for (index, (signing, payload)) in packages.iter().zip(payloads).enumerate() {
         let mut shares = BTreeMap::new();
         for (signer, bytes) in partial_signatures {
             let malformed = || malformed(*signer, "partial signatures");

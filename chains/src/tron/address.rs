@@ -1,6 +1,6 @@
 //! Addresses: the last 20 bytes of a key's hash, as on Ethereum, in base58check after the byte 0x41.
 
-use crate::{AddressError, KeyError, ethereum::account_of};
+use crate::AddressError;
 use bitcoin::base58;
 use strongroom_domain::{Address, Network};
 
@@ -36,9 +36,4 @@ pub(super) fn write(account: &Account) -> Vec<u8> {
 
 pub fn spell(account: &Account) -> Result<Address, AddressError> {
     Ok(base58::encode_check(&write(account)).parse()?)
-}
-
-/// The account of a compressed secp256k1 key.
-pub(super) fn of_key(key: &[u8; 33]) -> Result<Account, KeyError> {
-    account_of(key)
 }

@@ -6,14 +6,15 @@
 //! Fees are in sun, of which a TRX has a million. A contract's work is measured in energy, as Ethereum's is in gas.
 
 use super::{
-    address, key_at, token,
+    Tron, account, address, token,
     transaction::{COINS_COST, Call, LENGTH_COST, Transaction, mark},
 };
-use crate::{Context, Estimate, Payer, PlanError, Planned, Sender, Stuck};
+use crate::{
+    Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, plan::all_attempts,
+};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Intent, Spends, Tokens,
-    transfer::{ReturnPurpose, TransferRequest},
+    Amount, Intent, Spends, Tokens, key::ActiveKey, transfer::TransferRequest,
 };
 
 /// A node's answer about the present, from which transactions are planned.
@@ -35,79 +36,74 @@ const VALID_FOR_MS: u64 = 3_600_000;
 /// More energy than a payment of nearly every token uses: one of USDT takes 130 000 if the payee has none yet.
 const TRANSFER_ENERGY: u64 = 150_000;
 
-/// Plans the first attempt.
-pub(super) fn first(
-    payer: &Payer,
-    request: &TransferRequest,
-    estimate: &Estimate,
-    quote: &Quote,
-) -> Result<(Planned, Spends), PlanError> {
-    payer.check_balances(request, false)?;
-    let energy = match estimate {
-        Estimate::Succeeds { gas } => *gas,
-        Estimate::Fails { reason } => return Err(PlanError::WouldFail(reason.clone())),
-    };
-    let intent = &request.intent;
-    // A contract's state can change before the payment arrives. Energy that isn't used isn't paid.
-    let energy_cost = energy.saturating_mul(quote.energy_price);
-    let energy_budget = energy_budget(intent.fee_cap);
-    let fee_limit =
-        energy_cost.saturating_add(energy_cost.div_ceil(2)).min(energy_budget.unwrap_or_default());
-    // The limit also covers energy that the account has rented, so 0 would allow no call.
-    if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
-        return Err(PlanError::AboveFeeCap(format!(
-            "the token's contract uses {energy_cost} sun, and up to {LENGTH_COST} are charged for the length: the \
+impl Planner for Tron {
+    fn plan(
+        &self,
+        payer: &Payer,
+        request: &TransferRequest,
+        estimate: &Estimate,
+        quote: &crate::Quote,
+    ) -> Result<(Planned, Spends), PlanError> {
+        let quote: &Quote = &quote.read()?;
+        payer.check_balances(request, false)?;
+        let energy = estimate.gas()?;
+        let intent = &request.intent;
+        // A contract's state can change before the payment arrives. Energy that isn't used isn't paid.
+        let energy_cost = energy.saturating_mul(quote.energy_price);
+        let budget = intent.fee_cap.checked_sub(Amount::new(LENGTH_COST.into()));
+        let budget = budget.and_then(|sun| u64::try_from(sun.units()).ok()).unwrap_or_default();
+        let fee_limit = energy_cost.saturating_add(energy_cost.div_ceil(2)).min(budget);
+        // The limit also covers energy that the account has rented, so 0 would allow no call.
+        if !intent.asset.is_native() && fee_limit < energy_cost.max(1) {
+            return Err(PlanError::AboveFeeCap(format!(
+                "the token's contract uses {energy_cost} sun, and up to {LENGTH_COST} are charged for the length: the \
              cap is {}, and must have room for rented energy, too",
-            intent.fee_cap
-        )));
-    }
-    let max_fees = MaxFees { contract: fee_limit, total: intent.fee_cap };
-    let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
-    let planned = pay(sender, intent, &payer.tokens, max_fees, quote)?;
-    Ok((planned, Spends::Balance { own_pays_fee: false }))
-}
-
-/// Plans an attempt after all earlier ones have expired.
-pub(super) fn next(
-    context: &Context<'_>,
-    stuck: &Stuck<'_>,
-    quote: &Quote,
-) -> Result<Planned, PlanError> {
-    let attempts = stuck.attempts;
-    let intent = &stuck.attempts.request.intent;
-    let signed = attempts.complete.values().map(|signed| &signed.authorised);
-    let superseded = attempts.superseded.values().map(|attempt| &attempt.authorised);
-    let earlier = signed.chain(superseded).chain([&attempts.current]);
-    let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
-    let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
-    // Nodes compare the expiry with the time of the chain. If the chain halts, that stands still, and an old attempt
-    // can still pay afterwards. So only a final block after the expiry shows that it is over.
-    if earlier.iter().any(|earlier| earlier.expires_ms >= quote.time_ms) {
-        return Err(PlanError::not_yet(
-            "no final block is later than the expiry of an earlier attempt",
-        ));
-    }
-    // Only the first attempt had an estimate of the energy, so its limit is kept.
-    let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
-    let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.cap };
-    match stuck.returns {
-        None => pay(context.sender(), intent, context.tokens, max_fees, quote),
-        Some(ReturnPurpose::Cancellation) => Err(PlanError::Lapsed),
-        Some(ReturnPurpose::Child { .. }) => {
-            Err(PlanError::not_yet("an account's transaction has no child"))
+                intent.fee_cap
+            )));
         }
+        let max_fees = MaxFees { contract: fee_limit, total: intent.fee_cap };
+        let sender = Sender { network: intent.network(), key: &payer.key, from: request.sender() };
+        let planned = pay(sender, intent, &payer.tokens, max_fees, quote)?;
+        Ok((planned, Spends::Balance { own_pays_fee: false }))
     }
-}
 
-pub(super) fn sweep_fee(quote: &Quote, is_token: bool) -> Amount {
-    let energy = TRANSFER_ENERGY.saturating_mul(quote.energy_price);
-    let sun = if is_token { energy.saturating_add(LENGTH_COST) } else { COINS_COST };
-    Amount::new(sun.into())
-}
+    /// Plans an attempt after all earlier ones have expired.
+    fn replace(
+        &self,
+        context: &Context<'_>,
+        stuck: &Stuck<'_>,
+        quote: &crate::Quote,
+    ) -> Result<Planned, PlanError> {
+        let quote: &Quote = &quote.read()?;
+        let intent = &stuck.attempts.request.intent;
+        let earlier = all_attempts(stuck.attempts);
+        let earlier = earlier.map(|attempt| Transaction::parse(attempt.unsigned.as_slice()));
+        let earlier = earlier.collect::<Result<Vec<_>, _>>().map_err(PlanError::not_yet)?;
+        // Nodes compare the expiry with the time of the chain. If the chain halts, that stands still, and an old attempt
+        // can still pay afterwards. So only a final block after the expiry shows that it is over.
+        if earlier.iter().any(|earlier| earlier.expires_ms >= quote.time_ms) {
+            return Err(PlanError::not_yet(
+                "no final block is later than the expiry of an earlier attempt",
+            ));
+        }
+        // Only the first attempt had an estimate of the energy, so its limit is kept.
+        let limits = earlier.iter().filter_map(|earlier| earlier.token).map(|call| call.fee_limit);
+        let max_fees = MaxFees { contract: limits.max().unwrap_or_default(), total: stuck.cap };
+        if stuck.cancels()? {
+            return Err(PlanError::Lapsed);
+        }
+        pay(context.sender(), intent, context.tokens, max_fees, quote)
+    }
 
-/// The part of a fee cap that is left for energy, in sun.
-fn energy_budget(cap: Amount) -> Option<u64> {
-    cap.checked_sub(Amount::new(LENGTH_COST.into()))?.units().try_into().ok()
+    fn sweep_fee(&self, _: &ActiveKey, _: usize, _: &crate::Quote) -> Option<Amount> {
+        Some(Amount::new(COINS_COST.into()))
+    }
+
+    fn token_sweep_fee(&self, quote: &crate::Quote) -> Option<Amount> {
+        let quote: Quote = quote.read().ok()?;
+        let energy = TRANSFER_ENERGY.saturating_mul(quote.energy_price);
+        Some(Amount::new(energy.saturating_add(LENGTH_COST).into()))
+    }
 }
 
 #[derive(Clone, Copy)]
@@ -138,7 +134,7 @@ fn pay(
             .ok_or_else(|| PlanError::not_yet("the node's block has no valid id"))?,
         expires_ms: quote.time_ms.saturating_add(VALID_FOR_MS),
         mark: mark(intent.transfer),
-        from: key_at(sender.key, sender.from).map_err(PlanError::impossible)?,
+        from: account(sender)?,
         to: address::parse(network, intent.destination.as_str()).map_err(PlanError::impossible)?,
         amount: Amount::ZERO,
         token,
@@ -150,7 +146,7 @@ fn pay(
         return Err(PlanError::AboveFeeCap(reason));
     }
     let paid = Transaction { amount: intent.amount_after_fee(fee)?, ..draft };
-    Ok(Planned { unsigned: paid.encode().map_err(PlanError::impossible)?.into(), fee })
+    Ok(Planned { unsigned: paid.encode()?.into(), fee })
 }
 
 /// The reference to a block in a transaction: the last two bytes of its number, and eight bytes of its id.

@@ -3,11 +3,11 @@
 //! `tests/vectors/SOURCES.md` says where the vectors come from.
 
 use super::{
-    Quote, Tron, address, expires_ms, key_at, plan, signed, token,
-    transaction::{Call, Transaction, mark},
+    Quote, Tron, address, expires_ms, token,
+    transaction::{self, Call, Transaction, mark},
 };
 use crate::{
-    Context, Family, PlanError, Sender,
+    Context, Family, PlanError, Planner as _, Sender,
     check::tests::{NOW, World, refused, sign},
     spend_proof,
 };
@@ -32,7 +32,7 @@ pub(crate) fn until(context: &Context<'_>, pays: &Intent, expires: Timestamp) ->
         block: ([0xb4, 0], [7; 8]),
         expires_ms: expires.micros() / 1_000,
         mark: mark(context.transfer.unwrap()),
-        from: key_at(context.key, context.from).unwrap(),
+        from: super::account(context.sender()).unwrap(),
         to: address::parse(network, pays.destination.as_str()).unwrap(),
         amount: Amount::ZERO,
         token: contract.map(|contract| Call { contract, fee_limit: FEE_LIMIT }),
@@ -87,7 +87,7 @@ fn transactions_match_those_of_tronweb() {
         Transaction { amount: Amount::new(250_000_000), token: Some(call), ..coins.clone() };
     let world = World::on(Network::TRON);
     let sender = Sender { network: Network::TRON, key: &world.key, from: AddressPath::OWN };
-    assert_eq!(key_at(&world.key, AddressPath::OWN), Ok(own));
+    assert_eq!(super::account(sender), Ok(own));
     for (vector, transaction) in ours.iter().zip([coins, token]) {
         let Vector { name, unsigned, id, signature } = vector;
         assert_eq!(transaction.encode().unwrap(), unsigned.0, "{name}");
@@ -158,7 +158,7 @@ fn another_attempt_needs_a_final_block_after_the_last_expiry() {
         let quote = Quote { block: "07".repeat(32), time_ms, energy_price: 100 };
         let attempts = world.attempts();
         let stuck = crate::Stuck { attempts, returns, cap: world.intent.fee_cap };
-        plan::next(&world.of(), &stuck, &quote)
+        Tron.replace(&world.of(), &stuck, &crate::Quote::new(&quote))
     };
     let cancels = Some(strongroom_domain::transfer::ReturnPurpose::Cancellation);
     for returns in [None, cancels] {
@@ -194,7 +194,7 @@ proptest! {
             honest[at] = byte;
         }
         for bytes in [noise, honest] {
-            let _ = (signed::split(&bytes), expires_ms(&bytes));
+            let _ = (transaction::split(&bytes), expires_ms(&bytes));
             let _ = Tron.decode(&world.of(), &Bytes(bytes));
         }
         let _ = Tron.parse_address(Network::TRON, &text);

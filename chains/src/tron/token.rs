@@ -12,9 +12,7 @@ const STANDARD: &str = "trc20";
 /// Checks that wallets can hold such a token.
 pub(super) fn parse_token(network: Network, id: &TokenId) -> Result<TokenId, AddressError> {
     if id.standard() != STANDARD {
-        let actual = id.standard().to_owned();
-        let expected = STANDARD.to_owned();
-        return Err(AddressError::TokenStandard { network, actual, expected });
+        return Err(AddressError::token_standard(network, id, STANDARD));
     }
     address::parse(network, id.contract().as_str())?;
     Ok(id.clone())

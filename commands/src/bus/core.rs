@@ -1,9 +1,7 @@
 //! The bus's state under its lock: the state computed from the log, and the idempotency keys of
 //! running requests. Once the log is loaded, nothing here waits for the disk.
 
-use super::{
-    CommandError, Happened, IdempotencyKey, LoadError, Outcome, Prepared, Request, Snapshot,
-};
+use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
 use strongroom_domain::{
@@ -92,8 +90,12 @@ impl Core {
         self.clock.now().max(self.state.time)
     }
 
-    /// Decides on a request, and applies the resulting entry before it is durable.
-    pub(super) fn prepare(&mut self, request: Request) -> Result<Prepared, CommandError> {
+    /// Decides on a request, and applies the resulting entry before it is durable. Also returns the append, if
+    /// anything must be stored.
+    pub(super) fn prepare(
+        &mut self,
+        request: Request,
+    ) -> Result<(Outcome, Option<Append>), CommandError> {
         if let Some(reason) = self.stopped.borrow().clone() {
             return Err(CommandError::Corrupt { reason });
         }
@@ -107,7 +109,7 @@ impl Core {
         });
         outcome.events = events.iter().map(describe_event).collect();
         if events.is_empty() && idempotency.is_none() {
-            return Ok(Prepared { outcome, append: None });
+            return Ok((outcome, None));
         }
         let idempotency =
             idempotency.map(|key| self.idempotency_record(key, &outcome)).transpose()?;
@@ -116,7 +118,7 @@ impl Core {
             entries.push(self.record(&actor, now, command, events)?);
             outcome.position = Some(self.state.head.position.get());
         }
-        Ok(Prepared { outcome, append: Some(Append { entries, idempotency }) })
+        Ok((outcome, Some(Append { entries, idempotency })))
     }
 
     /// The answer that the log keeps for repetitions of the request.
@@ -166,12 +168,9 @@ impl Core {
     /// Stops the bus until the server is restarted.
     pub(super) fn stop(&mut self, reason: String) -> CommandError {
         tracing::error!(reason, "the command bus has stopped");
-        self.stopped.send_if_modified(|stopped| {
-            let is_first = stopped.is_none();
-            stopped.get_or_insert_with(|| reason.clone());
-            is_first
-        });
-        CommandError::Corrupt { reason: self.stopped.borrow().clone().unwrap_or(reason) }
+        let first_reason = self.stopped.borrow().clone().unwrap_or(reason);
+        self.stopped.send_replace(Some(first_reason.clone()));
+        CommandError::Corrupt { reason: first_reason }
     }
 }
 

@@ -30,10 +30,10 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    PersonId, ProposalId, Refusal, Rule, State, Timestamp, proposal_context,
+    Actor, Command, PersonId, ProposalId, Refusal, Rule, State, Timestamp, proposal_context,
     statement::{self, Answer},
 };
-use strongroom_store::{Append, AppendLog, Position, ReadError};
+use strongroom_store::{AppendLog, Position, ReadError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use uuid::{NoContext, Uuid};
 
@@ -202,6 +202,11 @@ impl Bus {
         }
     }
 
+    /// Executes a command of one of the server's jobs.
+    pub(crate) async fn record(&self, command: Command) -> Result<Outcome, CommandError> {
+        self.execute(Request::new(command, Actor::Worker)).await
+    }
+
     /// Returns the outcome of an earlier request with this key, or `None` if there was none. If
     /// that request was refused, returns the refusal as an error again.
     pub async fn answered(&self, key: &IdempotencyKey) -> Result<Option<Outcome>, CommandError> {
@@ -223,12 +228,10 @@ impl Bus {
     ) -> Result<Outcome, CommandError> {
         let (outcome, appending) = {
             let mut core = self.lock();
-            let prepared = core.prepare(request)?;
-            let Some(append) = prepared.append else {
-                return prepared.outcome.into_result();
-            };
+            let (outcome, append) = core.prepare(request)?;
+            let Some(append) = append else { return outcome.into_result() };
             // Queued under the lock, so that appends have the same order as decisions.
-            (prepared.outcome, self.0.log.append(append))
+            (outcome, self.0.log.append(append))
         };
         // The append continues even if the caller goes away. So a separate task waits for it, and
         // holds the permit and the idempotency key until then.
@@ -287,10 +290,4 @@ impl Drop for KeyLock {
         let mut core = self.inner.core.lock().unwrap_or_else(PoisonError::into_inner);
         core.running.remove(&self.name);
     }
-}
-
-struct Prepared {
-    outcome: Outcome,
-    /// `None` if nothing needs to be stored.
-    append: Option<Append>,
 }

@@ -14,9 +14,10 @@ use std::{
     sync::atomic::{AtomicU64, Ordering},
 };
 use strongroom_store::{
-    AppendError, Appended, BoxFuture, MemoryLog, PAGE_LIMIT, ReadLog, Record, SqliteLog,
+    Append, AppendError, Appended, BoxFuture, PAGE_LIMIT, ReadLog, Record, SqliteLog,
     backend::SplitLog,
 };
+use strongroom_test_log::MemoryLog;
 
 fn memory() -> Arc<dyn AppendLog> {
     Arc::new(MemoryLog::default())

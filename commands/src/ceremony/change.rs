@@ -71,13 +71,7 @@ impl Ceremonies {
             Err(Stop::Fail { reason, culprit }) => self.fail_change(key, reason, culprit).await,
             other => other,
         };
-        match result {
-            Ok(()) => Ok(Next::Continue),
-            Err(Stop::Wait(reason) | Stop::Restart(reason) | Stop::Fail { reason, .. }) => {
-                Err(StepError::Unavailable(reason))
-            }
-            Err(Stop::Error(error)) => Err(error),
-        }
+        result.map(|()| Next::Continue).map_err(Stop::into_error)
     }
 
     /// How long a change waits for a holder. A signer that joins without helpers gets its share from a backup, which
@@ -103,7 +97,7 @@ impl Ceremonies {
         let helpers = self.signers.choose(key, &possible_helpers, current_helpers.len());
         let helpers = helpers.unwrap_or_else(|| current_helpers.clone());
         let command = Command::RetryKeyChange { key, helpers, reason };
-        self.record(command, Actor::Saga).await
+        self.record(command, Actor::Worker).await
     }
 
     /// Ends the change, and the old shares stay in use. If a signer provably cheated, the key is
@@ -120,11 +114,11 @@ impl Ceremonies {
             let quarantined = Quarantined { reason: reason.clone(), culprit };
             let command = Command::QuarantineKey { key, quarantined };
             // `Wait` means that the key is already quarantined.
-            match self.record(command, Actor::Saga).await {
+            match self.record(command, Actor::Worker).await {
                 Ok(()) | Err(Stop::Wait(_)) => {}
                 Err(stop) => return Err(stop),
             }
         }
-        self.record(Command::FailKeyChange { key, reason }, Actor::Saga).await
+        self.record(Command::FailKeyChange { key, reason }, Actor::Worker).await
     }
 }

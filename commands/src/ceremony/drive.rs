@@ -19,11 +19,11 @@ use std::collections::BTreeMap;
 use strongroom_domain::{
     Actor, Bytes, Command, KeyId, Refusal, Rule, SignerId,
     key::{Key, MAX_ROUNDS, RoundPublished},
-    protocol::{Order, Reply, Sealed, Work},
+    protocol::{Order, PrivateMessage, Reply, Work},
 };
 
 /// Encrypted messages, by the signer that sent them or gets them.
-type PrivateMessages = BTreeMap<SignerId, Vec<Sealed>>;
+type PrivateMessages = BTreeMap<SignerId, Vec<PrivateMessage>>;
 
 /// New shares of a key, which signers make together in several rounds.
 #[derive(Clone, Copy)]
@@ -54,12 +54,9 @@ impl Ceremonies {
             }
             other => other,
         };
-        match result {
-            Ok(()) => Ok(Next::Continue),
-            Err(Stop::Wait(reason) | Stop::Restart(reason) | Stop::Fail { reason, .. }) => {
-                self.signers.missing(reason, &signers)
-            }
-            Err(Stop::Error(error)) => Err(error),
+        match result.map_err(Stop::into_error) {
+            Err(StepError::Unavailable(reason)) => self.signers.missing(reason, &signers),
+            result => result.map(|()| Next::Continue),
         }
     }
 
@@ -73,29 +70,21 @@ impl Ceremonies {
 
     async fn fail(&self, key: KeyId, reason: String) -> Result<(), Stop> {
         tracing::error!(%key, reason, "a key ceremony failed");
-        self.record(Command::FailCeremony { key, reason }, Actor::Saga).await
+        self.record(Command::FailCeremony { key, reason }, Actor::Worker).await
     }
 
     /// Sends an order to a signer. Before that, waits until the signer has read the whole log and until
     /// as many witnesses as the key needs have cosigned it, because the log contains the broadcasts of
     /// earlier rounds.
     async fn ask(&self, key: KeyId, signer: SignerId, order: Order) -> Result<Reply, Stop> {
-        let at_least = self.bus.log().head().position.get();
-        let common_witnesses = self.bus.read(|state| {
-            let plan = state.keys.get(&key).and_then(Key::plan);
-            plan.map(|_| state.overlap(key))
-        });
-        let common_witnesses =
-            common_witnesses.ok_or_else(|| Stop::Wait("the key's ceremony is over".to_owned()))?;
-        let covered = self.checkpoints.wait_until_covered(at_least, common_witnesses).await;
-        covered.map_err(|error| Stop::Wait(error.to_string()))?;
-        self.signers.order(signer, &order, at_least).await.map_err(|error| match error {
-            OrderError::Malformed { .. } => Stop::fail(error.to_string()),
-            OrderError::Unknown { .. }
-            | OrderError::Unreachable { .. }
-            | OrderError::Unvisited { .. }
-            | OrderError::Lost { .. }
-            | OrderError::OtherLog { .. } => Stop::Wait(error.to_string()),
+        if self.bus.read(|state| state.keys.get(&key).and_then(Key::plan).is_none()) {
+            return Err(Stop::Wait("the key's ceremony is over".to_owned()));
+        }
+        let at_least = self.checkpoints.cover_log_for(key).await;
+        let at_least = at_least.map_err(|error| Stop::Wait(error.to_string()))?;
+        self.signers.order(signer, &order, at_least).await.map_err(|error| {
+            let is_malformed = matches!(error, OrderError::Malformed { .. });
+            if is_malformed { Stop::fail(error.to_string()) } else { Stop::Wait(error.to_string()) }
         })
     }
 
@@ -170,11 +159,11 @@ impl Ceremonies {
         signer: SignerId,
         round: u16,
         reply: Reply,
-    ) -> Result<Option<Vec<Sealed>>, Stop> {
+    ) -> Result<Option<Vec<PrivateMessage>>, Stop> {
         let NewShares { key, epoch, work } = shares;
         let actor = Actor::Signer(signer);
         let confirm = match (work, reply) {
-            (_, Reply::Spoke { message: package, private_messages }) => {
+            (_, Reply::Stepped { message: package, private_messages }) => {
                 // Some rounds have only encrypted messages.
                 if !package.as_slice().is_empty() {
                     let published = RoundPublished { signer, epoch, round, package };

@@ -43,9 +43,8 @@ impl Job for Ceremonies {
 
     fn items(&self) -> Vec<KeyId> {
         self.bus.read(|state| {
-            let busy =
-                state.keys.iter().filter(|(_, key)| is_in_ceremony(key) || change(key).is_some());
-            busy.map(|(id, _)| *id).collect()
+            let is_busy = |key: &Key| matches!(key, Key::Ceremony(_)) || change(key).is_some();
+            state.keys.iter().filter(|(_, key)| is_busy(key)).map(|(id, _)| *id).collect()
         })
     }
 
@@ -72,10 +71,6 @@ impl Job for Ceremonies {
         }
         self.make_key(*key, step(&state)).await
     }
-}
-
-const fn is_in_ceremony(key: &Key) -> bool {
-    matches!(key, Key::Ceremony(_))
 }
 
 /// The key's change of shares, once its quorum has approved it.

@@ -6,8 +6,8 @@ use crate::{signers::wants_checkpoint, worker::StepError};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Rule, SignerId,
-    key::{Key, Protocol},
-    protocol::{Reply, Sealed},
+    key::{Custody, Key},
+    protocol::{PrivateMessage, Reply},
 };
 
 /// The next step of a ceremony.
@@ -23,28 +23,15 @@ pub enum Step {
 
 /// Returns the next step of a key's ceremony.
 pub fn step(key: &Key) -> Step {
-    let ceremony = match key {
-        Key::Ceremony(ceremony) => ceremony,
-        Key::Unknown | Key::Requested(_) | Key::Active(_) | Key::Failed | Key::Quarantined(_) => {
-            return Step::Over;
-        }
-    };
+    let Key::Ceremony(ceremony) = key else { return Step::Over };
     let holders = &ceremony.plan.participants;
-    match ceremony.plan.protocol {
-        Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519 => {
+    match ceremony.plan.protocol.custody() {
+        Custody::Whole => {
             // The first signer generates the key. Then the others confirm their copies one by one.
             let next = holders.iter().find(|id| !ceremony.confirmed.contains_key(id));
             next.map_or(Step::Over, |signer| Step::Alone(*signer))
         }
-        Protocol::FrostSecp256k1Tr
-        | Protocol::Dkls23Secp256k1
-        | Protocol::FrostEd25519
-        | Protocol::MultisigP2wsh
-        | Protocol::MultisigP2tr => Step::Rounds(holders.clone()),
+        Custody::Shares | Custody::Cosigners => Step::Rounds(holders.clone()),
     }
 }
 
@@ -66,6 +53,16 @@ pub(super) enum Stop {
 impl Stop {
     pub(super) fn fail(reason: impl Into<String>) -> Self {
         Self::Fail { reason: reason.into(), culprit: None }
+    }
+
+    /// The error with which a step ends that didn't advance.
+    pub(super) fn into_error(self) -> StepError {
+        match self {
+            Self::Wait(reason) | Self::Restart(reason) | Self::Fail { reason, .. } => {
+                StepError::Unavailable(reason)
+            }
+            Self::Error(error) => error,
+        }
     }
 
     /// A higher number is more severe. [`more_severe`] compares them.
@@ -90,6 +87,7 @@ pub(super) fn more_severe(first: Option<Stop>, second: Stop) -> Stop {
 }
 
 /// Decides how the ceremony goes on after a reply that is not the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
 pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
     match reply {
         Reply::Refused(refusal) => {
@@ -106,19 +104,7 @@ pub(super) fn stop_after_reply(signer: SignerId, reply: Reply) -> Stop {
         Reply::Corrupt { reason, culprit } => {
             Stop::Fail { reason: format!("signer {signer}: {reason}"), culprit }
         }
-        Reply::Status { .. }
-        | Reply::Confirmed { .. }
-        | Reply::Abstained { .. }
-        | Reply::Cosigned { .. }
-        | Reply::WitnessConflict { .. }
-        | Reply::Usable
-        | Reply::Entries { .. }
-        | Reply::Covered { .. }
-        | Reply::EpochConfirmed { .. }
-        | Reply::Spoke { .. }
-        | Reply::Signatures { .. } => {
-            Stop::fail(format!("signer {signer} sent a reply that doesn't fit the order"))
-        }
+        _ => Stop::fail(format!("signer {signer} sent a reply that doesn't fit the order")),
     }
 }
 
@@ -131,9 +117,9 @@ const fn ends_by_itself(rule: Rule) -> bool {
 /// Sorts encrypted messages by receiver, then by sender. Drops messages that name another sender
 /// than the signer that sent them. Their receivers then report them as missing.
 pub(super) fn by_receiver(
-    messages_by_sender: BTreeMap<SignerId, Vec<Sealed>>,
-) -> BTreeMap<SignerId, Vec<Sealed>> {
-    let mut sorted: BTreeMap<SignerId, Vec<Sealed>> = BTreeMap::new();
+    messages_by_sender: BTreeMap<SignerId, Vec<PrivateMessage>>,
+) -> BTreeMap<SignerId, Vec<PrivateMessage>> {
+    let mut sorted: BTreeMap<SignerId, Vec<PrivateMessage>> = BTreeMap::new();
     for (sender, messages) in messages_by_sender {
         for message in messages.into_iter().filter(|message| message.sender == sender) {
             sorted.entry(message.receiver).or_default().push(message);

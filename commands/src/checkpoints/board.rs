@@ -2,7 +2,7 @@
 //! times to answer, so a cosignature counts for every entry that it covers, even if others have cosigned more. Once a
 //! signer has refused an order because it wants more or newer cosignatures, only later ones count.
 
-use super::{CosignedCheckpoint, history::History};
+use super::{CheckpointKeeper, CosignedCheckpoint, history::History};
 use std::{
     collections::{BTreeMap, VecDeque},
     sync::{Arc, Mutex, PoisonError},
@@ -89,9 +89,17 @@ impl Board {
         self.0.earlier.lock().unwrap_or_else(PoisonError::into_inner).unsaved(saved)
     }
 
-    /// Remembers that the earlier checkpoints were saved, and the time of the newest one.
-    pub(super) fn saved(&self, time: SystemTime) {
-        *self.0.saved.lock().unwrap_or_else(PoisonError::into_inner) = Some(time);
+    /// Saves the earlier checkpoints, and blocks meanwhile.
+    pub(super) fn save(
+        &self,
+        earlier: &[Arc<CosignedCheckpoint>],
+        keeper: &dyn CheckpointKeeper,
+    ) -> Result<(), String> {
+        let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
+        keeper.keep_earlier(&texts)?;
+        let last_time = earlier.last().map(|checkpoint| checkpoint.since);
+        *self.0.saved.lock().unwrap_or_else(PoisonError::into_inner) = last_time;
+        Ok(())
     }
 
     pub fn newest(&self) -> Option<Arc<CosignedCheckpoint>> {

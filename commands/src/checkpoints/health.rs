@@ -87,25 +87,23 @@ impl SharedHealth {
         });
     }
 
-    /// Records that a witness cosigned, or why not.
-    pub(super) fn witness(&self, name: &str, silent: Option<&str>) {
+    pub(super) fn cosigned(&self, witness: &str) {
         self.update(|health| {
-            health.forks.remove(name);
-            match silent {
-                None => {
-                    health.silent.remove(name);
-                    health.cosigned_at.insert(name.to_owned(), SystemTime::now());
-                }
-                Some(reason) => drop(health.silent.insert(name.to_owned(), reason.to_owned())),
-            }
+            health.forks.remove(witness);
+            health.silent.remove(witness);
+            health.cosigned_at.insert(witness.to_owned(), SystemTime::now());
         });
     }
 
-    /// Records that a witness has another history of this log.
-    pub(super) fn fork(&self, name: &str, reason: &str) {
+    /// Records why a witness didn't cosign, and whether it has another history of this log.
+    pub(super) fn silent(&self, witness: &str, reason: &str, is_fork: bool) {
         self.update(|health| {
-            health.silent.insert(name.to_owned(), reason.to_owned());
-            health.forks.insert(name.to_owned());
+            health.silent.insert(witness.to_owned(), reason.to_owned());
+            if is_fork {
+                health.forks.insert(witness.to_owned());
+            } else {
+                health.forks.remove(witness);
+            }
         });
     }
 

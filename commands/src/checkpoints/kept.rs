@@ -40,7 +40,7 @@ pub enum KeptError {
 /// Reads saved earlier checkpoints. Leaves out those without enough cosignatures of the witnesses that the
 /// present charter names.
 pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
-    let policy = bus.read(|state| Policy::of(state.charter.in_force().ok()?).ok());
+    let policy = Policy::current(bus).ok();
     let verified = |text: &String| {
         let checkpoint = policy.as_ref()?.count(text).ok()?;
         let cosigned_at = checkpoint.cosigners.iter().map(|cosigner| cosigner.at).max()?;
@@ -54,11 +54,7 @@ pub fn recall_earlier(bus: &Bus, texts: &[String]) -> Vec<CosignedCheckpoint> {
 /// Compares the saved checkpoint with the log. Returns `None` if the checkpoint is outdated,
 /// because the log was resumed, or the charter names other witnesses or log keys since.
 pub async fn recall(bus: &Bus, text: &str) -> Result<Option<CosignedCheckpoint>, KeptError> {
-    let policy = bus.read(|state| {
-        let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-        Policy::of(charter)
-    });
-    let policy = policy.map_err(KeptError::Damaged)?;
+    let policy = Policy::current(bus).map_err(KeptError::Damaged)?;
     let resumptions = policy.resumptions();
     match policy.resumptions_named_in(text) {
         Some(number) if number < resumptions => return Ok(None),

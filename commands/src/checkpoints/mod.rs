@@ -16,7 +16,6 @@ mod policy;
 mod port;
 mod publish;
 mod round;
-mod tracked_witness;
 
 pub use board::{Board, NewestCheckpoints, News};
 pub use health::Health;
@@ -27,7 +26,7 @@ pub use port::{Answer, CheckpointKeeper, CheckpointSigner, Submission, Witness};
 use self::{
     health::{SharedHealth, describe_missing},
     publish::{Item, Publisher},
-    tracked_witness::TrackedWitness,
+    round::TrackedWitness,
 };
 use crate::{Bus, worker::Worker};
 use std::{
@@ -37,7 +36,7 @@ use std::{
     },
     time::Duration,
 };
-use strongroom_domain::charter::CharterInForce;
+use strongroom_domain::{KeyId, charter::CharterInForce};
 use tokio::{
     sync::{mpsc, watch},
     time::{Instant, timeout},
@@ -87,7 +86,7 @@ struct Shared {
     board: Board,
     /// The newest checkpoint on disk.
     on_disk: watch::Sender<Option<Arc<CosignedCheckpoint>>>,
-    witnesses: Vec<Arc<TrackedWitness>>,
+    witnesses: Vec<TrackedWitness>,
     signer: Arc<dyn CheckpointSigner>,
     keeper: Arc<dyn CheckpointKeeper>,
     settings: Settings,
@@ -99,7 +98,7 @@ struct Shared {
     requests: mpsc::UnboundedSender<Item>,
     started: Instant,
     /// The number of the last round that has begun.
-    last_round: Arc<AtomicU64>,
+    last_round: AtomicU64,
     health: SharedHealth,
 }
 
@@ -111,10 +110,7 @@ impl Checkpoints {
             on_disk: watch::Sender::new(board.newest()),
             bus,
             board,
-            witnesses: witnesses
-                .into_iter()
-                .map(|witness| Arc::new(TrackedWitness::new(witness)))
-                .collect(),
+            witnesses: witnesses.into_iter().map(TrackedWitness::new).collect(),
             signer,
             keeper,
             settings,
@@ -122,7 +118,7 @@ impl Checkpoints {
             waiting_callers: AtomicUsize::new(0),
             requests,
             started: Instant::now(),
-            last_round: Arc::default(),
+            last_round: AtomicU64::new(0),
             health: SharedHealth::default(),
         });
         worker.start_with(Publisher(Arc::clone(&shared)), requested);
@@ -156,6 +152,17 @@ impl Checkpoints {
         let count = shared.board.news().borrow().cosigners(position, since);
         let reason = describe_missing(count, needed, &shared.health.now().silent);
         Err(shared.uncovered(position, reason))
+    }
+
+    /// Waits until signers would use the key for an order that depends on the entry.
+    pub(crate) async fn cover_for(&self, key: KeyId, position: u64) -> Result<(), Uncovered> {
+        self.wait_until_covered(position, self.0.bus.read(|state| state.overlap(key))).await
+    }
+
+    /// Like [`Self::cover_for`], for the log's last entry. Returns its position.
+    pub(crate) async fn cover_log_for(&self, key: KeyId) -> Result<u64, Uncovered> {
+        let position = self.0.bus.log().head().position.get();
+        self.cover_for(key, position).await.map(|()| position)
     }
 
     /// Waits until a checkpoint on disk covers this entry, so that outsiders can be told. The
@@ -206,10 +213,7 @@ impl Shared {
     }
 
     fn policy(&self) -> Result<Arc<Policy>, String> {
-        self.bus.read(|state| {
-            let charter = state.charter.in_force().map_err(|refusal| refusal.reason)?;
-            Policy::of(charter).map(Arc::new)
-        })
+        Policy::current(&self.bus).map(Arc::new)
     }
 
     /// The number of entries that the newest checkpoint covers.

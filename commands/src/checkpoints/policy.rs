@@ -1,6 +1,7 @@
 //! Decides which checkpoints count, by the signers and witnesses that the charter names. The [`Policy`] here is only
 //! about witnesses. It is not the institution's policy for transfers.
 
+use crate::Bus;
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 use strongroom_domain::charter::CharterInForce;
 use strongroom_ledger::{
@@ -15,7 +16,7 @@ pub struct Policy {
     /// The number of cosignatures that every checkpoint needs.
     needed: usize,
     log: LogVerifier,
-    witnesses: Arc<WitnessPolicy>,
+    witnesses: WitnessPolicy,
 }
 
 impl Policy {
@@ -31,8 +32,12 @@ impl Policy {
             resumptions: charter.resumptions,
             needed: charter.cosignatures(1),
             log,
-            witnesses: Arc::new(witnesses),
+            witnesses,
         })
+    }
+
+    pub(super) fn current(bus: &Bus) -> Result<Self, String> {
+        bus.read(|state| Self::of(state.charter.in_force().map_err(|refusal| refusal.reason)?))
     }
 
     pub fn origin(&self) -> &str {
@@ -50,18 +55,13 @@ impl Policy {
 
     /// Verifies that the log signed the checkpoint and enough witnesses cosigned it.
     pub fn count(&self, text: &str) -> Result<CosignedCheckpoint, String> {
-        let note: Note =
-            text.parse().map_err(|error: strongroom_ledger::NoteError| error.to_string())?;
-        self.verify(&note)
+        self.verify(&parse(text)?)
     }
 
     /// Returns the head of a checkpoint that the log signed with both keys, whether or not
     /// witnesses cosigned it.
     pub(super) fn signed(&self, text: &str) -> Result<TreeHead, String> {
-        let note: Note =
-            text.parse().map_err(|error: strongroom_ledger::NoteError| error.to_string())?;
-        let signed = self.log.verify(&note).map_err(|error| error.to_string())?;
-        Ok(signed.head())
+        Ok(self.log.verify(&parse(text)?).map_err(|error| error.to_string())?.head())
     }
 
     fn verify(&self, note: &Note) -> Result<CosignedCheckpoint, String> {
@@ -93,8 +93,7 @@ impl Policy {
 
     /// Begins to collect cosignatures for a checkpoint that the log signed.
     pub(super) fn begin(self: Arc<Self>, note: &str) -> Result<CosignatureCollector, String> {
-        let note: Note =
-            note.parse().map_err(|error: strongroom_ledger::NoteError| error.to_string())?;
+        let note = parse(note)?;
         self.log.verify(&note).map_err(|error| error.to_string())?;
         Ok(CosignatureCollector { policy: self, note, cosigners: BTreeSet::new() })
     }
@@ -108,9 +107,13 @@ impl Policy {
     }
 }
 
+fn parse(note: &str) -> Result<Note, String> {
+    note.parse::<Note>().map_err(|error| error.to_string())
+}
+
 /// A checkpoint, and its cosignatures that were verified so far.
 pub(super) struct CosignatureCollector {
-    policy: Arc<Policy>,
+    pub(super) policy: Arc<Policy>,
     note: Note,
     cosigners: BTreeSet<String>,
 }
@@ -149,16 +152,9 @@ impl CosignatureCollector {
         if self.cosigners.len() < self.policy.needed {
             return None;
         }
-        match self.policy.verify(&self.note) {
-            Ok(checkpoint) => Some(checkpoint),
-            Err(reason) => {
-                tracing::error!(
-                    reason,
-                    "a bug: enough cosignatures were verified, but the checkpoint doesn't count"
-                );
-                None
-            }
-        }
+        let log_bug =
+            |reason: &String| tracing::error!(reason, "a bug: verified cosignatures don't count");
+        self.policy.verify(&self.note).inspect_err(log_bug).ok()
     }
 
     pub(super) fn count(&self) -> usize {

@@ -6,7 +6,8 @@
 //! writes it to disk, and `on_disk` shows it to outsiders. The keeper also writes some *earlier* checkpoints, which
 //! prove to a signer that was away how old the entries are that it missed (see `history`).
 
-use super::{CosignedCheckpoint, Shared, round};
+use super::{Shared, round};
+use crate::jobs::blocking;
 use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
 use std::{
     fmt,
@@ -137,23 +138,25 @@ impl Publisher {
     /// Writes the newest checkpoint to disk, and only then shows it to outsiders. After a crash here the
     /// file contains an older checkpoint, and nobody outside has seen a newer one.
     async fn keep(&self) -> Result<Next, StepError> {
-        let Shared { board, on_disk, keeper, health, .. } = &*self.0;
+        let Shared { board, on_disk, health, .. } = &*self.0;
         let Some(newest) = board.newest() else { return Ok(Next::Done) };
         // More cosignatures of the same head needn't survive a restart.
         let is_saved = on_disk.borrow().as_ref().is_some_and(|saved| saved.has_same_head(&newest));
-        if !is_saved && let Err(reason) = write(Arc::clone(keeper), Arc::clone(&newest)).await {
+        let keeper = Arc::clone(&self.0.keeper);
+        let checkpoint = Arc::clone(&newest);
+        if !is_saved && let Err(reason) = blocking(move || keeper.keep(&checkpoint.text)).await {
             let reason = format!("the checkpoint can't be written: {reason}");
             health.set_write_error(Some(reason.clone()));
             return Err(StepError::Unavailable(reason));
         }
         health.set_write_error(None);
         on_disk.send_replace(Some(newest));
-        if let Some(earlier) = board.unsaved() {
-            let last_time = earlier.last().map(|checkpoint| checkpoint.since);
-            match write_earlier(Arc::clone(keeper), earlier).await {
-                Ok(()) => last_time.into_iter().for_each(|last_time| board.saved(last_time)),
-                Err(reason) => tracing::warn!(reason, "earlier checkpoints can't be written"),
-            }
+        let shared = Arc::clone(&self.0);
+        if let Some(earlier) = board.unsaved()
+            && let Err(reason) =
+                blocking(move || shared.board.save(&earlier, &*shared.keeper)).await
+        {
+            tracing::warn!(reason, "earlier checkpoints can't be written");
         }
         Ok(Next::Done)
     }
@@ -178,23 +181,4 @@ impl Publisher {
         let action = "find out which copy of the log is right (docs/operate/recovery.md)";
         Ok(Next::Wait(Wait::new(reason).alarm(Role::Administrator, action)))
     }
-}
-
-async fn write_earlier(
-    keeper: Arc<dyn super::CheckpointKeeper>,
-    earlier: Vec<Arc<CosignedCheckpoint>>,
-) -> Result<(), String> {
-    let writing = tokio::task::spawn_blocking(move || {
-        let texts: Vec<_> = earlier.iter().map(|checkpoint| checkpoint.text.as_str()).collect();
-        keeper.keep_earlier(&texts)
-    });
-    writing.await.map_err(|_panic| "writing them panicked".to_owned())?
-}
-
-async fn write(
-    keeper: Arc<dyn super::CheckpointKeeper>,
-    checkpoint: Arc<CosignedCheckpoint>,
-) -> Result<(), String> {
-    let writing = tokio::task::spawn_blocking(move || keeper.keep(&checkpoint.text)).await;
-    writing.map_err(|_panic| "writing it panicked".to_owned())?
 }

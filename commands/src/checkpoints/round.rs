@@ -1,25 +1,26 @@
 //! One round: the server signs the log's head, asks all witnesses at once, and shows the checkpoint
 //! as soon as enough have cosigned it. It adds later cosignatures until the next round begins.
+//!
+//! Each request proves that the log was only extended since the witness cosigned last, so the server
+//! remembers which size that was.
 
 use super::{
-    CosignedCheckpoint, Shared,
+    Answer, Shared, Submission, Witness,
     health::describe_missing,
-    policy::Policy,
+    policy::{CosignatureCollector, Policy},
     publish::Item,
-    tracked_witness::{Response, TrackedWitness},
 };
+use crate::jobs::blocking;
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
+    collections::BTreeMap,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use strongroom_ledger::{Digest, TreeHead};
-use strongroom_store::{AppendLog, consistency, tree_head};
+use strongroom_ledger::Digest;
+use strongroom_store::{consistency, tree_head};
 use tokio::{
-    sync::{Mutex, mpsc, oneshot},
+    sync::{Mutex, mpsc},
     time::timeout,
 };
 
@@ -27,46 +28,38 @@ use tokio::{
 /// from being asked again.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A checkpoint that the log has signed and that witnesses are asked to cosign.
-pub(super) struct Draft {
-    pub(super) head: TreeHead,
-    pub(super) note: String,
-    log: Arc<dyn AppendLog>,
-    /// The number of this draft's round.
-    round: u64,
-    /// The number of the last round that has begun.
-    last_round: Arc<AtomicU64>,
-    /// The proofs for witnesses, by the size that they begin at. Most witnesses need the same one.
-    proofs: Mutex<BTreeMap<u64, Arc<Vec<Digest>>>>,
+/// A witness, and the size that it cosigned last as far as the server knows.
+pub(super) struct TrackedWitness {
+    witness: Arc<dyn Witness>,
+    last_size: Mutex<u64>,
 }
 
-impl Draft {
-    /// Whether another round has begun.
-    pub(super) fn is_stale(&self) -> bool {
-        self.last_round.load(Ordering::Relaxed) != self.round
+impl TrackedWitness {
+    pub(super) fn new(witness: Arc<dyn Witness>) -> Self {
+        Self { witness, last_size: Mutex::new(0) }
     }
+}
 
-    pub(super) fn end_of_log(&self) -> u64 {
-        self.log.head().position.get()
-    }
+/// Why a witness gave no cosignature.
+struct Silence {
+    reason: String,
+    /// The witness has another history of this log.
+    is_fork: bool,
+}
 
-    /// Proves that the log's first `old` entries were not changed.
-    pub(super) async fn proof(&self, old: u64) -> Result<Arc<Vec<Digest>>, String> {
-        let mut proofs = self.proofs.lock().await;
-        if let Some(proof) = proofs.get(&old) {
-            return Ok(Arc::clone(proof));
-        }
-        let proof = if old == 0 || old == self.head.size {
-            Vec::new()
-        } else {
-            let proof = timeout(READ_TIMEOUT, consistency(self.log.as_ref(), old, self.head.size));
-            let proof = proof.await.map_err(|_late| "our own log does not respond".to_owned())?;
-            proof.map_err(|error| format!("our own log: {error}"))?
-        };
-        let proof = Arc::new(proof);
-        proofs.insert(old, Arc::clone(&proof));
-        Ok(proof)
+impl From<String> for Silence {
+    fn from(reason: String) -> Self {
+        Self { reason, is_fork: false }
     }
+}
+
+/// A checkpoint that the log has signed and that witnesses are asked to cosign.
+struct Draft {
+    shared: Arc<Shared>,
+    size: u64,
+    note: String,
+    /// The number of this draft's round.
+    round: u64,
 }
 
 /// Runs one round for the log's head. Returns the size of the checkpoint, or why it doesn't count.
@@ -81,121 +74,122 @@ pub(super) async fn run(shared: &Arc<Shared>, policy: Arc<Policy>) -> Result<u64
     let head = head.map_err(|error| format!("our own log: {error}"))?;
     let signer = Arc::clone(&shared.signer);
     let verifier = policy.log().clone();
-    let signing = tokio::task::spawn_blocking(move || signer.sign(&verifier, head)).await;
-    let note = signing.map_err(|_died| "the task that signs panicked".to_owned())??;
+    let note = blocking(move || signer.sign(&verifier, head)).await?;
     // From here on, drafts of earlier rounds are stale, and no further witness is asked to cosign
     // them.
     let round = shared.last_round.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
-    let last_round = Arc::clone(&shared.last_round);
-    let draft =
-        Arc::new(Draft { head, note, log, round, last_round, proofs: Mutex::new(BTreeMap::new()) });
-    let (result_sender, result_receiver) = oneshot::channel();
-    // Runs on after the round, to add the cosignatures of slow witnesses.
-    tokio::spawn(collect(Arc::clone(shared), policy, draft, result_sender));
-    result_receiver
-        .await
-        .unwrap_or_else(|_died| Err("the task that collects cosignatures panicked".to_owned()))
+    let cosigned = policy.begin(&note).map_err(|reason| format!("our own checkpoint: {reason}"))?;
+    let (posted, mut posts) = mpsc::unbounded_channel();
+    let draft = Draft { shared: Arc::clone(shared), size, note, round };
+    // Runs on after the first post, to add the cosignatures of slow witnesses.
+    let collecting = tokio::spawn(draft.collect(cosigned, posted));
+    match posts.recv().await {
+        Some(()) => Ok(size),
+        None => Err(collecting.await.unwrap_or_else(|panic| panic.to_string())),
+    }
 }
 
-/// Asks all witnesses and collects their cosignatures until all have answered. Sends the round's result as
-/// soon as enough have cosigned, or at the end if too few have.
-async fn collect(
-    shared: Arc<Shared>,
-    policy: Arc<Policy>,
-    draft: Arc<Draft>,
-    result_sender: oneshot::Sender<Result<u64, String>>,
-) {
-    let mut result_sender = Some(result_sender);
-    let mut cosigned = match Arc::clone(&policy).begin(&draft.note) {
-        Ok(begun) => begun,
-        Err(reason) => {
-            return finish(&mut result_sender, Err(format!("our own checkpoint: {reason}")));
+impl Draft {
+    /// Asks all witnesses that the charter names at once, until all have answered. Tells `posted` of each checkpoint
+    /// with enough cosignatures. Returns a description of the missing ones.
+    async fn collect(
+        self,
+        mut cosigned: CosignatureCollector,
+        posted: mpsc::UnboundedSender<()>,
+    ) -> String {
+        let shared = &self.shared;
+        let names = cosigned.policy.names();
+        shared.health.retain_witnesses(&names);
+        let mut responses = FuturesUnordered::new();
+        for name in &names {
+            let draft = &self;
+            responses.push(async move { (name, draft.ask(name).await) });
         }
-    };
-    let named = policy.names();
-    shared.health.retain_witnesses(&named);
-    // A witness without an address in the configuration can't be asked. It counts as silent, so
-    // that people notice.
-    let mut missing = BTreeMap::new();
-    for name in &named {
-        if !shared.witnesses.iter().any(|tracked| tracked.witness.name() == name) {
-            let reason = "the server's configuration has no address for it";
-            shared.health.witness(name, Some(reason));
-            shared.request(Item::Witness(name.clone()));
-            missing.insert(name.clone(), reason.to_owned());
-        }
-    }
-    let mut responses = ask_all(&shared, &named, &draft);
-    while let Some((tracked, response)) = responses.recv().await {
-        let name = tracked.witness.name();
-        let reason = match response {
-            Response::Lines(lines) => match cosigned.add(name, &lines) {
-                Ok(()) => {
-                    shared.health.witness(name, None);
-                    if let Some(checkpoint) = cosigned.checkpoint() {
-                        post(&shared, &mut result_sender, checkpoint);
-                    }
-                    continue;
-                }
-                Err(reason) => reason,
-            },
-            Response::None(reason) => reason,
-            Response::Fork(reason) => {
-                shared.health.fork(name, &reason);
-                shared.request(Item::Witness(name.to_owned()));
-                missing.insert(name.to_owned(), reason);
+        let mut missing = BTreeMap::new();
+        while let Some((name, response)) = responses.next().await {
+            let added = response.and_then(|lines| Ok(cosigned.add(name, &lines)?));
+            if let Err(Silence { reason, is_fork }) = added {
+                shared.health.silent(name, &reason, is_fork);
+                shared.request(Item::Witness(name.clone()));
+                missing.insert(name.clone(), reason);
                 continue;
             }
-        };
-        shared.health.witness(name, Some(&reason));
-        shared.request(Item::Witness(name.to_owned()));
-        missing.insert(name.to_owned(), reason);
+            shared.health.cosigned(name);
+            let Some(checkpoint) = cosigned.checkpoint() else { continue };
+            // A slow witness can answer after the log got new keys. Its checkpoint must not replace theirs.
+            if shared.origin().as_ref() == Some(&checkpoint.origin) {
+                shared.board.post(&Arc::new(checkpoint));
+                shared.request(Item::Keep);
+            }
+            // Fails once the round is over.
+            let _ = posted.send(());
+        }
+        describe_missing(cosigned.count(), cosigned.policy.needed(), &missing)
     }
-    finish(&mut result_sender, Err(describe_missing(cosigned.count(), policy.needed(), &missing)));
-}
 
-/// Puts a checkpoint with enough cosignatures on the board, which ends the round.
-fn post(
-    shared: &Shared,
-    result_sender: &mut Option<oneshot::Sender<Result<u64, String>>>,
-    checkpoint: CosignedCheckpoint,
-) {
-    let size = checkpoint.head.size;
-    // A slow witness can answer after the log got new keys. Its checkpoint must not replace theirs.
-    if shared.origin().as_ref() == Some(&checkpoint.origin) {
-        shared.board.post(&Arc::new(checkpoint));
-        shared.request(Item::Keep);
+    /// Asks a witness for signature lines, which aren't verified yet. Asks once more if it wants a proof from another
+    /// size.
+    async fn ask(&self, name: &str) -> Result<String, Silence> {
+        // A witness without an address counts as silent, so that people notice.
+        let tracked = self.shared.witnesses.iter().find(|tracked| tracked.witness.name() == name);
+        let no_address = || "the server's configuration has no address for it".to_owned();
+        let TrackedWitness { witness, last_size } = tracked.ok_or_else(no_address)?;
+        // Waits until a slow witness has answered the previous round.
+        let mut last_size = last_size.lock().await;
+        if self.shared.last_round.load(Ordering::Relaxed) != self.round {
+            return Err("a newer checkpoint has replaced this one".to_owned().into());
+        }
+        let mut can_retry = true;
+        loop {
+            let old = *last_size;
+            if old > self.size {
+                // Resets the size, because the witness may say something else next time.
+                *last_size = 0;
+                return Err(self.witness_is_ahead(old));
+            }
+            let proof = self.proof(old).await?;
+            let submission =
+                Submission { old, proof, size: self.size, checkpoint: self.note.clone() };
+            match witness.cosign(&submission).await {
+                Answer::Cosigned(lines) => {
+                    *last_size = self.size;
+                    return Ok(lines);
+                }
+                Answer::Conflict { size } => {
+                    *last_size = size;
+                    if !can_retry || size == old {
+                        return Err(format!("it says that it last cosigned size {size}").into());
+                    }
+                    can_retry = false;
+                }
+                Answer::Unavailable(reason) | Answer::Refused(reason) => return Err(reason.into()),
+                Answer::Fork(reason) => return Err(Silence { reason, is_fork: true }),
+            }
+        }
     }
-    finish(result_sender, Ok(size));
-}
 
-/// Sends the round's result unless it was sent before.
-fn finish(
-    result_sender: &mut Option<oneshot::Sender<Result<u64, String>>>,
-    result: Result<u64, String>,
-) {
-    if let Some(result_sender) = result_sender.take() {
-        // Fails only if the publisher was stopped.
-        let _ = result_sender.send(result);
+    /// Proves that the log's first `old` entries were not changed.
+    async fn proof(&self, old: u64) -> Result<Vec<Digest>, String> {
+        if old == 0 || old == self.size {
+            return Ok(Vec::new());
+        }
+        let log = self.shared.bus.log();
+        let proof = timeout(READ_TIMEOUT, consistency(log.as_ref(), old, self.size)).await;
+        let proof = proof.map_err(|_late| "our own log does not respond".to_owned())?;
+        proof.map_err(|error| format!("our own log: {error}"))
     }
-}
 
-/// Asks all witnesses that the charter names at once, and sends each response as it arrives.
-fn ask_all(
-    shared: &Shared,
-    named: &BTreeSet<String>,
-    draft: &Arc<Draft>,
-) -> mpsc::UnboundedReceiver<(Arc<TrackedWitness>, Response)> {
-    let (sender, responses) = mpsc::unbounded_channel();
-    let named = shared.witnesses.iter().filter(|tracked| named.contains(tracked.witness.name()));
-    for tracked in named.map(Arc::clone) {
-        let sender = sender.clone();
-        let draft = Arc::clone(draft);
-        tokio::spawn(async move {
-            let response = tracked.cosign(&draft).await;
-            // Fails only if the publisher was stopped.
-            let _ = sender.send((tracked, response));
-        });
+    /// Handles a witness that has cosigned more entries than the draft has. If our log doesn't have so many
+    /// either, it has lost its end.
+    fn witness_is_ahead(&self, cosigned: u64) -> Silence {
+        let end = self.shared.bus.log().head().position.get();
+        if cosigned <= end {
+            return format!("it has cosigned size {cosigned} already").into();
+        }
+        let reason = format!(
+            "it has cosigned {cosigned} entries of this log, which ends at {end}: this log is an \
+             older copy"
+        );
+        Silence { reason, is_fork: true }
     }
-    responses
 }

@@ -18,14 +18,6 @@ pub struct Cursor {
     pub log: Head,
 }
 
-/// Stores cursors. If that fails, it is only logged, because blocks can be read again.
-pub trait Cursors: Send + Sync {
-    /// `None` if there is no readable cursor.
-    fn load(&self, network: Network) -> Option<Cursor>;
-
-    fn save(&self, network: Network, cursor: &Cursor);
-}
-
 /// Stores each network's cursor in a small file. The files aren't synced, because an old or damaged
 /// one after a crash does no harm.
 #[derive(Clone, Debug)]
@@ -40,10 +32,9 @@ impl CursorFolder {
     fn file(&self, network: Network) -> PathBuf {
         self.0.join(format!("deposits-{network}.cursor"))
     }
-}
 
-impl Cursors for CursorFolder {
-    fn load(&self, network: Network) -> Option<Cursor> {
+    /// `None` if there is no readable cursor.
+    pub fn load(&self, network: Network) -> Option<Cursor> {
         let file = self.file(network);
         let read = match fs::read(&file) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return None,
@@ -57,7 +48,8 @@ impl Cursors for CursorFolder {
             .ok()
     }
 
-    fn save(&self, network: Network, cursor: &Cursor) {
+    /// A failure is only logged, because blocks can be read again.
+    pub fn save(&self, network: Network, cursor: &Cursor) {
         let file = self.file(network);
         let next = file.with_extension("next");
         let saved = serde_json::to_vec(cursor)

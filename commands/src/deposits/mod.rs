@@ -30,7 +30,7 @@ mod skipped;
 mod tests;
 mod trail;
 
-pub use cursor::{Cursor, CursorFolder, Cursors};
+pub use cursor::{Cursor, CursorFolder};
 
 use self::{
     recent::{RecentDeposits, confirmed_payments, is_settled, seen_on_chain, settled_after},
@@ -39,6 +39,7 @@ use self::{
 };
 use crate::{
     Bus, ChainNodes, CommandError, Request,
+    lookup::confirmations,
     worker::{Job, Next, StepError, Wait, Wakeup, WorkerHandle, after},
 };
 use futures::{StreamExt as _, TryStreamExt as _, stream};
@@ -69,7 +70,7 @@ const MAX_FAILURES: u32 = 8;
 pub struct Blocks {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
-    pub cursors: Arc<dyn Cursors>,
+    pub cursors: CursorFolder,
     /// Where to begin without a cursor: at most the height of the tip when the network's first
     /// wallet was created. The default, 0, is always right, but slow.
     pub birth_heights: BTreeMap<Network, u64>,
@@ -104,10 +105,6 @@ impl Job for Blocks {
         self.nodes.networks()
     }
 
-    fn woken_by(&self, _: Wakeup) -> Vec<Network> {
-        vec![]
-    }
-
     fn dependency(&self, network: &Network) -> String {
         network.to_string()
     }
@@ -120,13 +117,10 @@ impl Job for Blocks {
         let Some(node) = self.nodes.node(*network) else { return Ok(Next::Done) };
         let reader = Reader { blocks: self, network: *network, node: node.as_ref() };
         // No network is ever set aside, because a person may repair the node at any time.
-        reader.step(memory).await.map_err(|error| {
-            if let StepError::Failed(reason) = error {
-                StepError::Unavailable(reason)
-            } else {
-                error
-            }
-        })
+        match reader.step(memory).await {
+            Err(StepError::Failed(reason)) => Err(StepError::Unavailable(reason)),
+            result => result,
+        }
     }
 }
 
@@ -316,11 +310,7 @@ impl Reader<'_> {
                 }
             }
         }
-        let recording = commands.into_iter().map(|(id, command)| self.record(id, command));
-        let recording: Vec<_> = recording.collect();
-        let _: Vec<bool> =
-            stream::iter(recording).buffered(MAX_PARALLEL_COMMANDS).try_collect().await?;
-        Ok(())
+        self.record_all(commands).await
     }
 
     async fn reverse(&self, id: DepositId) -> Result<(), StepError> {
@@ -531,12 +521,9 @@ impl Reader<'_> {
 
     /// Credits the deposits that have enough confirmations at this tip.
     async fn credit(&self, recent: &mut RecentDeposits, tip: &BlockRef) -> Result<(), StepError> {
-        let required = self.bus().read(|state| {
-            let charter = state.charter.in_force().ok()?;
-            charter.policy.confirmations.get(&self.network).copied()
-        });
-        // Without a number in the policy no deposit is ever final.
-        let Some(required) = required else { return Ok(()) };
+        let Some(required) = self.bus().read(|state| confirmations(state, self.network)) else {
+            return Ok(());
+        };
         let due = self.bus().read(|state| recent.due(state, tip.height, required));
         if due.is_empty() {
             return Ok(());
@@ -545,12 +532,18 @@ impl Reader<'_> {
         if self.node.block_hash(tip.height).await?.as_ref() != Some(&tip.hash) {
             return Err(chain_changed());
         }
-        let crediting = due.into_iter().map(|(deposit, confirmations)| {
-            self.record(deposit.0, Command::CreditDeposit { deposit, confirmations })
+        let commands = due.into_iter().map(|(deposit, confirmations)| {
+            (deposit.0, Command::CreditDeposit { deposit, confirmations })
         });
-        let crediting: Vec<_> = crediting.collect();
+        self.record_all(commands.collect()).await
+    }
+
+    /// Records commands, each with the id of its subject. Several wait for the disk together.
+    async fn record_all(&self, commands: Vec<(Uuid, Command)>) -> Result<(), StepError> {
+        let recording = commands.into_iter().map(|(id, command)| self.record(id, command));
+        let recording: Vec<_> = recording.collect();
         let _: Vec<bool> =
-            stream::iter(crediting).buffered(MAX_PARALLEL_COMMANDS).try_collect().await?;
+            stream::iter(recording).buffered(MAX_PARALLEL_COMMANDS).try_collect().await?;
         Ok(())
     }
 
@@ -562,12 +555,7 @@ impl Reader<'_> {
             Ok(_) => Ok(true),
             Err(CommandError::Refused(refusal)) => {
                 let network = self.network;
-                tracing::error!(
-                    %network,
-                    subject = %id,
-                    %refusal,
-                    "an event of the chain was refused"
-                );
+                tracing::error!(%network, subject = %id, %refusal, "an event of the chain was refused");
                 Ok(false)
             }
             Err(error) => Err(error.into()),

@@ -18,9 +18,7 @@ impl RecentDeposits {
         let depth = settled_after(state, network);
         for (id, deposit) in &state.deposits {
             let Some(height) = watched_height(deposit, last, depth) else { continue };
-            let wallet = deposit.seen().and_then(|seen| state.wallets.get(&seen.wallet));
-            let holding = wallet.and_then(|wallet| wallet.holding().ok());
-            if holding.is_some_and(|holding| holding.network == network) {
+            if deposit.seen().and_then(|seen| state.network_of(seen.wallet)) == Some(network) {
                 recent.insert(height, *id);
             }
         }
@@ -78,17 +76,10 @@ impl RecentDeposits {
             if confirmations < required {
                 break;
             }
-            let is_due = |id: &&DepositId| match state.deposits.get(id) {
-                Some(Deposit::Confirming(seen)) => seen.required(required) <= confirmations,
-                // The job `clearances` credits what waits for compliance.
-                Some(
-                    Deposit::Unknown
-                    | Deposit::Checking { .. }
-                    | Deposit::Credited(_)
-                    | Deposit::Reorganised(_)
-                    | Deposit::Settled,
-                )
-                | None => false,
+            // The job `clearances` credits what waits for compliance.
+            let is_due = |id: &&DepositId| {
+                let Some(Deposit::Confirming(seen)) = state.deposits.get(id) else { return false };
+                seen.required(required) <= confirmations
             };
             due.extend(ids.iter().filter(is_due).map(|id| (*id, confirmations)));
         }

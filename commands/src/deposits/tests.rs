@@ -2,7 +2,7 @@
 //! for the next start. `tests/tests/e2e/deposits/` tests the rest on real nodes.
 
 use super::{
-    Cursor, CursorFolder, Cursors, Skipped,
+    Cursor, CursorFolder, Skipped,
     trail::{MAX_BLOCKS, Trail},
 };
 use strongroom_domain::{Digest, Head, Network, Position, Timestamp, deposit::BlockRef};

@@ -82,8 +82,8 @@ fn running_low() -> State {
     let address = "0xOwn".parse().unwrap();
     let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
     put(&mut state, Stream::Wallet(OLD), WalletEvent::from(derived));
-    let [most, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
-    let ceiling = WalletCeiling { asset: COINS, most, keep, low, colder: NEW };
+    let [max, keep, low] = [500_000, 300_000, 200_000].map(Amount::new);
+    let ceiling = WalletCeiling { asset: COINS, max, keep, low, colder: NEW };
     let mut policy = founding::policy([]);
     policy.rules.push(founding::rule("ceiling", ceiling));
     let account = AccountId(Uuid::from_u128(8));
@@ -163,7 +163,7 @@ fn an_alarm_says_whether_one_move_or_all_cost_too_much() {
 fn usdc() -> (Asset, Tokens) {
     let token = "ethereum-dev/usdc".parse().unwrap();
     let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
-    let admitted = Token { id, decimals: 6, least_sweep: Amount::new(70), closed: false };
+    let admitted = Token { id, decimals: 6, min_sweep: Amount::new(70), closed: false };
     (token, Tokens([(token, admitted)].into()))
 }
 

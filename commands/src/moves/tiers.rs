@@ -1,15 +1,15 @@
-//! Moves funds between hot, warm and cold wallets. A wallet's ceiling has three amounts: if it has more than `most`,
+//! Moves funds between hot, warm and cold wallets. A wallet's ceiling has three amounts: if it has more than `max`,
 //! the server sends what is above `keep` to its colder wallet. If it has less than `low`, the server asks the colder
 //! wallet's quorum for a refill up to `keep`.
 
 use super::{
     Load, RETRY_INTERVAL, Step, StepInput,
     choice::{MAX_CANDIDATES, max_coins},
-    derive_address, holding, key_of, needs_coins, request_move, too_expensive,
+    derive_address, holding, key_of, needs_coins, own_intent, own_path, request_move,
+    too_expensive,
 };
 use crate::worker::{Wait, after};
 use std::collections::BTreeSet;
-use strongroom_chains::family;
 use strongroom_domain::{
     AddressPath, Amount, Asset, Command, Intent, MoveLimits, ProposalId, Refusal, State, WalletId,
     ceiling_of,
@@ -42,7 +42,7 @@ fn assets_out_of_range(state: &State, wallet: WalletId, holding: &Holding) -> BT
         charter.policy.ceiling(wallet, (holding.network, holding.tier), *asset).is_some_and(
             |ceiling| {
                 let is_low = holding.funds.total(*asset) < ceiling.low;
-                holding.funds.free(*asset) > ceiling.most
+                holding.funds.free(*asset) > ceiling.max
                     || (is_low && !is_being_refilled(state, wallet, *asset))
             },
         )
@@ -79,7 +79,7 @@ fn step_for_asset(input: &StepInput<'_>, asset: Asset) -> Result<Option<Step>, R
             return Ok(Some(Step::Wait(Wait::new(reason).alarm(Role::Compliance, action))));
         }
     };
-    if holding.funds.free(asset) > ceiling.most {
+    if holding.funds.free(asset) > ceiling.max {
         if memory.rejected.contains(asset, AddressPath::OWN) {
             return Ok(Some(Step::Wait(Wait::new("a token that can't leave it now"))));
         }
@@ -156,8 +156,7 @@ fn request_refill(
     limits: &MoveLimits,
 ) -> Result<Step, Refusal> {
     let StepInput { state, wallet, holding: to, transfer, now, .. } = *input;
-    let change = family(to.network).ok().and_then(strongroom_chains::Family::change_path);
-    let path = change.unwrap_or(AddressPath::OWN);
+    let path = own_path(to.network);
     let Some((destination, _)) = to.address_at(path) else {
         return derive_address(state, to, wallet, path);
     };
@@ -172,21 +171,7 @@ fn request_refill(
         let action = "pay more into our wallets, or propose a policy with other ceilings";
         return Ok(Step::Wait(Wait::new(reason).alarm(Role::Initiator, action)));
     }
-    let intent = Intent {
-        transfer,
-        account: limits.account,
-        wallet: colder,
-        network: asset.network(),
-        asset,
-        amount,
-        includes_fee: false,
-        destination: destination.clone(),
-        request: None,
-        to_contract: false,
-        reference: None,
-        fees_from: limits.account,
-        fee_cap: limits.cap,
-    };
+    let intent = Intent { wallet: colder, ..own_intent(input, limits, asset, amount, destination) };
     let expires_at = now.plus_seconds(state.transfer_lifetime_s(colder)?);
     let proposal = ProposalId(transfer.0);
     Ok(Step::Execute(Box::new(Command::RequestRefill { intent, to: wallet, proposal, expires_at })))
@@ -203,8 +188,8 @@ mod tests {
             Coin::new(outpoint, Amount::new(amount), AddressPath::OWN)
         });
         let coins: Vec<Coin> = coins.collect();
-        let taken = |wanted, most| {
-            let (taken, worth) = take_coins(coins.iter(), Amount::new(wanted), most);
+        let taken = |wanted, max| {
+            let (taken, worth) = take_coins(coins.iter(), Amount::new(wanted), max);
             (taken.into_iter().map(|outpoint| outpoint.vout).collect::<Vec<_>>(), worth.units())
         };
         assert_eq!(taken(50, 9), (vec![0], 50));

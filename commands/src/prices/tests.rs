@@ -2,7 +2,7 @@
 
 use super::*;
 
-const LINE: &str = "{\"asset\":\"litecoin-regtest/ltc\",\"reference\":\"usd\",\"minor_units\":\"9100\",\
+const LINE: &str = "{\"asset\":\"litecoin-regtest/ltc\",\"currency\":\"usd\",\"minor_units\":\"9100\",\
                     \"at\":\"2026-11-22T12:00:00.000000Z\",\"signature\":\"00\"}";
 
 #[test]

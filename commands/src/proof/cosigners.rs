@@ -6,7 +6,7 @@
 
 use super::{
     Proofs,
-    drive::{Stop, reason_in, wait},
+    drive::{Stop, wait},
 };
 use futures::future::join_all;
 use strongroom_chains::{
@@ -17,9 +17,8 @@ use strongroom_chains::{
 use strongroom_domain::{
     Bytes, Command, SignerId,
     key::{ActiveKey, CosignerProven, Proven},
-    protocol::{Order, Reply, Work},
+    protocol::Work,
 };
-use uuid::Uuid;
 
 /// The answers of the signers that were asked.
 struct Answers<T> {
@@ -138,40 +137,16 @@ impl Proofs {
         cosigners: &[(SignerId, usize)],
         verify: impl Fn(usize, Bytes) -> Result<T, String>,
     ) -> Result<Answers<T>, Stop> {
-        let position = self.bus.log().head().position.get();
-        let common_witnesses = self.bus.read(|state| state.overlap(active.plan.key));
-        self.checkpoints.wait_until_covered(position, common_witnesses).await.map_err(wait)?;
-        let requests = cosigners.iter().map(|(signer, _)| {
-            let order = Order::Step {
-                work,
-                session: Bytes(Uuid::new_v4().as_bytes().to_vec()),
-                round: 1,
-                broadcasts: Vec::new(),
-                private_messages: Vec::new(),
-            };
-            async move { self.signers.order(*signer, &order, position).await }
-        });
+        let position = self.checkpoints.cover_log_for(active.plan.key).await.map_err(wait)?;
+        let requests = cosigners.iter().map(|(signer, _)| self.sign_alone(*signer, work, position));
         let answers = join_all(requests.collect::<Vec<_>>()).await;
         let mut signatures = Vec::new();
         let mut failure = None;
         for ((signer, place), answer) in cosigners.iter().zip(answers) {
-            let signature = match answer {
-                Ok(Reply::Signatures { signatures }) => signatures.into_iter().next(),
-                Ok(reply) => {
-                    failure.get_or_insert(format!("signer {signer}: {}", reason_in(&reply)));
-                    None
-                }
-                Err(error) => {
-                    failure.get_or_insert(error.to_string());
-                    None
-                }
-            };
-            let Some(signature) = signature else { continue };
-            match verify(*place, signature) {
+            let invalid = |error| format!("signer {signer}: {error}");
+            match answer.and_then(|signature| verify(*place, signature).map_err(invalid)) {
                 Ok(verified) => signatures.push(verified),
-                Err(error) => {
-                    failure.get_or_insert(format!("signer {signer}: {error}"));
-                }
+                Err(reason) => failure = failure.or(Some(reason)),
             }
         }
         Ok(Answers { signatures, failure })

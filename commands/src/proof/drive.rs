@@ -2,8 +2,7 @@
 
 use super::{Proofs, unproven_key};
 use crate::{
-    Request,
-    signers::session::{SessionError, SigningSession},
+    signers::session::{SessionError, SigningSession, describe_failure},
     worker::{Job, Next, StepError, Wait, Wakeup},
 };
 use std::{collections::BTreeSet, time::Duration};
@@ -12,7 +11,7 @@ use strongroom_chains::{
     spend_proof::{payload, verify_proof},
 };
 use strongroom_domain::{
-    Actor, Bytes, Command, KeyId, SignerId, Stream,
+    Bytes, Command, KeyId, SignerId, Stream,
     charter::Role,
     key::{ActiveKey, Custody, Proven},
     protocol::{Order, Reply, Work},
@@ -150,32 +149,31 @@ impl Proofs {
                  and run an admitted program"
             ))
         })?;
-        let at_least = self.bus.log().head().position.get();
-        let common_witnesses = self.bus.read(|state| state.overlap(key));
-        self.checkpoints.wait_until_covered(at_least, common_witnesses).await.map_err(wait)?;
-        let signatures = if active.plan.protocol.custody() == Custody::Shares {
+        let at_least = self.checkpoints.cover_log_for(key).await.map_err(wait)?;
+        let signature = if active.plan.protocol.custody() == Custody::Shares {
             let payloads = vec![payload];
             let session =
                 SigningSession { work, key: active, signers: &signers, payloads, at_least };
             self.sign_together(&session).await?
         } else {
-            self.sign_alone(active, &signers, work, at_least).await?
+            let signer = *signers.first().ok_or_else(|| wait("no signer has the key"))?;
+            self.sign_alone(signer, work, at_least).await.map_err(|reason| {
+                self.signers.failed(key, &signers, &[signer].into());
+                wait(reason)
+            })?
         };
-        let signature = signatures.into_iter().next();
-        let proof = verified(signature.ok_or_else(|| wait("no signature came back"))?)?;
+        let proof = verified(signature)?;
         self.signers.signed(key, &signers);
         Ok(proof)
     }
 
-    async fn sign_together(&self, session: &SigningSession<'_>) -> Result<Vec<Bytes>, Stop> {
+    async fn sign_together(&self, session: &SigningSession<'_>) -> Result<Bytes, Stop> {
         let signatures = session.run(&self.signers).await.map_err(|error| {
             // The text moves nothing, so nobody collects evidence of who cheated.
             let (reason, culprit) = match error {
                 SessionError::Interrupted(answers) => {
-                    let reason = answers.iter().next().map(|(signer, answer)| match answer {
-                        Ok(reply) => format!("signer {signer}: {}", reason_in(reply)),
-                        Err(error) => error.to_string(),
-                    });
+                    let first = answers.into_iter().next();
+                    let reason = first.map(|(signer, answer)| describe_failure(signer, answer));
                     // Another signer may have sent them something wrong, so nobody is blamed.
                     (reason.unwrap_or_default(), None)
                 }
@@ -188,20 +186,17 @@ impl Proofs {
             self.signers.failed(session.key.plan.key, session.signers, &suspects);
             wait(reason)
         })?;
-        Ok(signatures.iter().map(|signature| Bytes(signature.to_vec())).collect())
+        let signature = signatures.first().ok_or_else(|| wait("no signature came back"))?;
+        Ok(Bytes(signature.to_vec()))
     }
 
-    /// Lets one signer sign alone. Only for keys that each of their signers has completely.
-    async fn sign_alone(
+    /// Lets one signer sign alone, with a whole key or as a cosigner.
+    pub(super) async fn sign_alone(
         &self,
-        key: &ActiveKey,
-        signers: &[SignerId],
+        signer: SignerId,
         work: Work,
         at_least: u64,
-    ) -> Result<Vec<Bytes>, Stop> {
-        let Some(signer) = signers.first().copied() else {
-            return Err(wait("no signer has the key"));
-        };
+    ) -> Result<Bytes, String> {
         let order = Order::Step {
             work,
             session: Bytes(Uuid::new_v4().as_bytes().to_vec()),
@@ -209,28 +204,16 @@ impl Proofs {
             broadcasts: Vec::new(),
             private_messages: Vec::new(),
         };
-        let reason = match self.signers.order(signer, &order, at_least).await {
-            Ok(Reply::Signatures { signatures }) => return Ok(signatures),
-            Ok(other) => format!("signer {signer}: {}", reason_in(&other)),
-            Err(error) => error.to_string(),
-        };
-        self.signers.failed(key.plan.key, signers, &[signer].into());
-        Err(wait(reason))
+        match self.signers.order(signer, &order, at_least).await {
+            Ok(Reply::Signatures { signatures }) => {
+                signatures.into_iter().next().ok_or_else(|| "no signature came back".to_owned())
+            }
+            other => Err(describe_failure(signer, other)),
+        }
     }
 
     pub(crate) async fn record(&self, command: Command) -> Result<(), Stop> {
-        let request = Request::new(command, Actor::Saga);
-        let recorded = self.bus.execute(request).await;
+        let recorded = self.bus.record(command).await;
         recorded.map(drop).map_err(|error| Stop::Error(error.into()))
-    }
-}
-
-/// Returns why a reply contains no signature.
-#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
-pub(super) fn reason_in(reply: &Reply) -> String {
-    match reply {
-        Reply::Refused(refusal) => refusal.to_string(),
-        Reply::Unavailable { reason } | Reply::Corrupt { reason, .. } => reason.clone(),
-        _ => "it sent a reply that doesn't fit the order".to_owned(),
     }
 }

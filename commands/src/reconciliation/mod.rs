@@ -18,7 +18,8 @@
 mod tests;
 
 use crate::{
-    Bus, ChainNodes, Request,
+    Bus, ChainNodes,
+    lookup::confirmations,
     worker::{Job, Next, StepError, Wait, Wakeup, after},
 };
 use std::{
@@ -28,8 +29,8 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp,
-    Tokens, WalletId,
+    Amount, Asset, Command, DifferenceId, Network, PersonId, State, Stream, Timestamp, Tokens,
+    WalletId,
     account::ClaimTotals,
     charter::Role,
     deposit::BlockRef,
@@ -162,14 +163,17 @@ pub struct Memory {
 
 /// The result of one step of a comparison.
 enum Comparison {
-    Complete {
-        results: Vec<DifferenceKind>,
-        /// The total of each asset that each wallet has on its chain.
-        on_chain: BTreeMap<(WalletId, Asset), Amount>,
-        /// What the item waits for now.
-        next: String,
-    },
+    Complete(Findings),
     Waiting(Wait),
+}
+
+#[derive(Default)]
+struct Findings {
+    results: Vec<DifferenceKind>,
+    /// The total of each asset that each wallet has on its chain.
+    on_chain: BTreeMap<(WalletId, Asset), Amount>,
+    /// What the item waits for now, if there is more to say than [`NEXT_COMPARISON`].
+    next: Option<String>,
 }
 
 impl Job for Reconciliation {
@@ -203,16 +207,12 @@ impl Job for Reconciliation {
             Item::Chain(network) => self.compare_chain(*network, &mut memory.scan).await?,
             Item::ReadModel => {
                 let results = self.compare_read_model().await?;
-                Comparison::Complete {
-                    results,
-                    on_chain: BTreeMap::new(),
-                    next: NEXT_COMPARISON.to_owned(),
-                }
+                Comparison::Complete(Findings { results, ..Findings::default() })
             }
             Item::Difference(id) => return Ok(self.report(*id)),
         };
-        let (mut results, on_chain, next) = match comparison {
-            Comparison::Complete { results, on_chain, next } => (results, on_chain, next),
+        let Findings { mut results, on_chain, next } = match comparison {
+            Comparison::Complete(findings) => findings,
             Comparison::Waiting(wait) => return Ok(Next::Wait(self.with_alarm(item, wait))),
         };
         let liquidity = self.liquidity(item).await?;
@@ -226,25 +226,26 @@ impl Job for Reconciliation {
         }
         let max_delay_s = if liquidity.is_some() { OWN_NODE_INTERVAL_S } else { u64::MAX };
         let is_repeated =
-            |what: &DifferenceKind| memory.gaps.get(&what.about().to_string()) == Some(&what.gap());
+            |kind: &DifferenceKind| memory.gaps.get(&kind.about().to_string()) == Some(&kind.gap());
         let balances =
-            results.iter().filter_map(|what| balance(what, &on_chain, is_repeated(what)));
+            results.iter().filter_map(|kind| balance(kind, &on_chain, is_repeated(kind)));
         let balances = Arc::new(balances.collect());
         let block = results.iter().find_map(after_block);
-        results.retain(|what| what.gap() != Gap::None);
-        let gap = |what: &DifferenceKind| (what.about().to_string(), what.gap());
+        results.retain(|kind| kind.gap() != Gap::None);
+        let gap = |kind: &DifferenceKind| (kind.about().to_string(), kind.gap());
         let gaps = results.iter().map(gap).collect();
         // What only this comparison found may have been on its way, so it is recorded if the next
         // one finds it too.
         let repeated: Vec<_> = results.into_iter().filter(is_repeated).collect();
-        for what in repeated {
-            self.record(what).await?;
+        for kind in repeated {
+            self.record(kind).await?;
         }
         memory.gaps = gaps;
         let now = self.bus.now();
         let compared = Compared { at: now, block, balances, liquidity };
         self.last.lock().insert(*item, Some(compared));
-        let wait = Wait::new(next).until(now.plus_seconds(self.every_s.min(max_delay_s)));
+        let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON))
+            .until(now.plus_seconds(self.every_s.min(max_delay_s)));
         Ok(Next::Wait(self.with_alarm(item, wait)))
     }
 }
@@ -261,7 +262,7 @@ impl Reconciliation {
     fn report(&self, id: DifferenceId) -> Next {
         let about = |state: &State| {
             let mut open = state.reconciliation.open();
-            open.find(|(open, _)| *open == id).map(|(_, difference)| difference.what.about())
+            open.find(|(open, _)| *open == id).map(|(_, difference)| difference.kind.about())
         };
         let Some(about) = self.bus.read(about) else { return Next::Done };
         let wait = Wait::new(format!("{about}: the log and the other record differ"));
@@ -297,18 +298,11 @@ impl Reconciliation {
         network: Network,
         scanning: &mut Option<WalletScan>,
     ) -> Result<Comparison, StepError> {
-        let nothing = || {
-            let results = Vec::new();
-            let on_chain = BTreeMap::new();
-            Ok(Comparison::Complete { results, on_chain, next: NEXT_COMPARISON.to_owned() })
-        };
+        let nothing = || Ok(Comparison::Complete(Findings::default()));
         let Some(node) = self.nodes.node(network) else { return nothing() };
-        let required = self.bus.read(|state| {
-            let charter = state.charter.in_force().ok()?;
-            charter.policy.confirmations.get(&network).copied()
-        });
-        // Without a number in the policy no deposit is ever final there.
-        let Some(required) = required else { return nothing() };
+        let Some(required) = self.bus.read(|state| confirmations(state, network)) else {
+            return nothing();
+        };
         // Deposits that are not in the log yet would look like differences, and so would everything
         // that a node lacks because it is behind.
         let Some(tip) = self.nodes.recorded_tip(network) else {
@@ -354,14 +348,14 @@ impl Reconciliation {
     }
 
     /// Records a difference unless the log has it already.
-    async fn record(&self, what: DifferenceKind) -> Result<(), StepError> {
-        if !self.bus.read(|state| state.reconciliation.is_news(&what)) {
+    async fn record(&self, kind: DifferenceKind) -> Result<(), StepError> {
+        if !self.bus.read(|state| state.reconciliation.is_news(&kind)) {
             return Ok(());
         }
         let difference = DifferenceId(Uuid::now_v7());
         let command =
-            Command::FindDifference(DifferenceFound { difference, what, owner: self.owner });
-        self.bus.execute(Request::new(command, Actor::Saga)).await?;
+            Command::FindDifference(DifferenceFound { difference, kind, owner: self.owner });
+        self.bus.record(command).await?;
         Ok(())
     }
 
@@ -397,7 +391,7 @@ fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
         let names = names.join(", ");
         format!("{next}. Contracts don't tell some balances, which count as 0: {names}")
     };
-    Comparison::Complete { results: balances, on_chain, next }
+    Comparison::Complete(Findings { results: balances, on_chain, next: Some(next) })
 }
 
 /// Says why our own Lightning node needs a channel or a refill. `None` if it can send a tenth of what it has, and
@@ -415,12 +409,12 @@ fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> 
 
 /// The chain's side of a comparison. `is_repeated` says whether the comparison before found the same.
 fn balance(
-    what: &DifferenceKind,
+    kind: &DifferenceKind,
     on_chain: &BTreeMap<(WalletId, Asset), Amount>,
     is_repeated: bool,
 ) -> Option<((WalletId, Asset), Balance)> {
-    let DifferenceKind::Balance { wallet, asset, .. } = what else { return None };
-    let missing = match what.gap() {
+    let DifferenceKind::Balance { wallet, asset, .. } = kind else { return None };
+    let missing = match kind.gap() {
         Gap::None | Gap::More(_) => Some(Amount::ZERO),
         Gap::Less(missing) => is_repeated.then_some(missing),
     };
@@ -430,8 +424,8 @@ fn balance(
 }
 
 /// The last block that was counted.
-fn after_block(what: &DifferenceKind) -> Option<BlockRef> {
-    match what {
+fn after_block(kind: &DifferenceKind) -> Option<BlockRef> {
+    match kind {
         DifferenceKind::Balance { block, .. } => Some(block.clone()),
         DifferenceKind::ReadModel { .. } => None,
     }
@@ -448,7 +442,7 @@ fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DifferenceKind
             model: count(model, name),
         })
     });
-    compared.filter(|what| what.gap() != Gap::None).collect()
+    compared.filter(|kind| kind.gap() != Gap::None).collect()
 }
 
 /// Returns the state's numbers. The read model counts the same under the same names.

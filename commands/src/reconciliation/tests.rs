@@ -15,10 +15,10 @@ fn a_comparison_says_what_a_wallet_lacks_of_each_asset() {
         let ledger = Amount::new(ledger);
         let chain = Amount::new(40);
         let block = BlockRef { height: 7, hash: "07".repeat(32) };
-        let what =
+        let kind =
             DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block };
         let (key, balance) =
-            balance(&what, &[((WALLET, asset), chain)].into(), is_repeated).unwrap();
+            balance(&kind, &[((WALLET, asset), chain)].into(), is_repeated).unwrap();
         assert_eq!((key, balance.chain), ((WALLET, asset), chain));
         balance.missing
     };
@@ -45,11 +45,11 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
     let lacks = |total, can_send, can_receive| {
         let [total, can_send, can_receive] = [total, can_send, can_receive].map(Amount::new);
         let node = "02ab".parse().unwrap();
-        let fills = "bcrt1qours".parse().unwrap();
+        let funding = "bcrt1qours".parse().unwrap();
         let in_channels = total;
         let in_limbo = Amount::ZERO;
         let liquidity =
-            Liquidity { node, fills, total, in_channels, in_limbo, can_send, can_receive };
+            Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
         missing_liquidity(Network::LIGHTNING_REGTEST, &liquidity).unwrap_or_default()
     };
     assert_eq!(lacks(1_000, 100, 1), "");

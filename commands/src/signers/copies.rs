@@ -1,7 +1,7 @@
 //! Asks signers for their copies of the log, so that a server notices lost entries and gets them back. The server signs
 //! the last entry of each message to a signer. Only that signature is believed, never the signer itself.
 
-use super::{Limits, SignerEndpoint, link::Link, peer::Peer};
+use super::{SignerEndpoint, link::Link, peer::Peer};
 use crate::Bus;
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use std::{io::Write, sync::Arc, time::Duration};
@@ -60,7 +60,7 @@ impl SignerCopies {
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = Vec::new();
         for endpoint in endpoints {
-            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed), Limits::default());
+            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
             if bus.read(|state| peer.enrolled(state).is_ok()) {
                 peers.push(peer);
             }

@@ -1,13 +1,15 @@
 //! Figures about signers for monitoring: what they say about themselves, and how long their orders took. All of it
-//! is only in memory, and no decision depends on it.
+//! is only in memory, and no decision in the log depends on it.
 
 use super::{Signers, peer::SignerConnection};
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
-    SignerId, Timestamp, TransferId,
+    Refusal, Rule, SignerId, Timestamp, TransferId,
+    charter::{NEWEST_EDITION, UnknownEdition},
+    check_trusted,
     protocol::{Order, Work},
 };
 
@@ -20,15 +22,17 @@ const MAX_RECENT_ORDERS: usize = 10_000;
 pub struct SignerFigures {
     /// Only letters, digits, `.`, `-` and `+`.
     pub version: String,
+    /// The newest edition of the log that it knows.
+    pub edition: u32,
     pub free_bytes: Option<u64>,
 }
 
 impl SignerFigures {
     /// Drops other characters from the version, with which a malicious signer could add lines to the metrics.
-    pub(super) fn new(version: &str, free_bytes: Option<u64>) -> Self {
+    pub(super) fn new(version: &str, edition: u32, free_bytes: Option<u64>) -> Self {
         let is_harmless = |sign: &char| sign.is_ascii_alphanumeric() || ".-+".contains(*sign);
         let version = version.chars().filter(is_harmless).take(MAX_VERSION_CHARS).collect();
-        Self { version, free_bytes }
+        Self { version, edition, free_bytes }
     }
 }
 
@@ -43,17 +47,11 @@ pub struct TimedOrder {
     pub ended: Timestamp,
 }
 
-/// The last orders to sign for transfers, the oldest first.
-#[derive(Default)]
-pub(super) struct RecentOrders(Mutex<VecDeque<TimedOrder>>);
-
-impl RecentOrders {
-    fn lock(&self) -> MutexGuard<'_, VecDeque<TimedOrder>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl Signers {
+    fn recent_orders(&self) -> MutexGuard<'_, VecDeque<TimedOrder>> {
+        self.0.recent_orders.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// Returns the figures of the signers that are connected.
     pub fn figures(&self) -> BTreeMap<SignerId, SignerFigures> {
         let figures = self.0.peers.iter().filter_map(|(signer, peer)| {
@@ -64,9 +62,34 @@ impl Signers {
         figures.collect()
     }
 
+    /// Refuses an edition unless this server and each signer that it can ask know it, because one that doesn't would stop.
+    /// A quarantined signer isn't asked, so that a stolen one can't keep the log in an old edition.
+    pub fn check_edition(&self, edition: u32) -> Result<(), Refusal> {
+        if edition > NEWEST_EDITION {
+            return Err(UnknownEdition(edition).into());
+        }
+        let figures = self.figures();
+        self.0.bus.read(|state| {
+            for (id, enrolment) in &state.charter.in_force()?.signers {
+                if enrolment.is_offline() || check_trusted(state, [id]).is_err() {
+                    continue;
+                }
+                let reason = match figures.get(id) {
+                    Some(figures) if figures.edition >= edition => continue,
+                    Some(_) => format!("update signer {id} to release {edition}.0 first"),
+                    None => format!(
+                        "signer {id} doesn't say which editions it knows: connect it, or quarantine it"
+                    ),
+                };
+                return Err(Refusal::new(Rule::Edition, reason));
+            }
+            Ok(())
+        })
+    }
+
     /// Returns the orders to sign for this transfer that the server still remembers.
     pub fn timed_orders(&self, transfer: TransferId) -> Vec<TimedOrder> {
-        let orders = self.0.recent_orders.lock();
+        let orders = self.recent_orders();
         orders.iter().filter(|order| order.transfer == transfer).copied().collect()
     }
 
@@ -80,7 +103,7 @@ impl Signers {
             return;
         };
         let ended = self.0.clock.now();
-        let mut orders = self.0.recent_orders.lock();
+        let mut orders = self.recent_orders();
         if orders.len() >= MAX_RECENT_ORDERS {
             orders.pop_front();
         }
@@ -94,8 +117,8 @@ mod tests {
 
     #[test]
     fn a_signer_cannot_add_metrics_with_its_version() {
-        let figures = SignerFigures::new("1.0-rc+2\"} 1\nup 0", None);
+        let figures = SignerFigures::new("1.0-rc+2\"} 1\nup 0", 1, None);
         assert_eq!(figures.version, "1.0-rc+21up0");
-        assert_eq!(SignerFigures::new(&"9".repeat(999), None).version.len(), MAX_VERSION_CHARS);
+        assert_eq!(SignerFigures::new(&"9".repeat(999), 1, None).version.len(), MAX_VERSION_CHARS);
     }
 }

@@ -7,7 +7,7 @@ use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError},
     time::Duration,
 };
 use strongroom_domain::{
@@ -19,17 +19,6 @@ use strongroom_domain::{
 /// The most time between two visits to an offline signer: 90 days. Each visit tests the signer's keys, so a broken
 /// signer is noticed and replaced before others break, too.
 const MAX_VISIT_INTERVAL: Duration = Duration::from_hours(90 * 24);
-
-/// The signers that can't use a key, and why. After a restart all count as working until an order
-/// fails.
-#[derive(Default)]
-pub(super) struct Health(Mutex<BTreeMap<(SignerId, KeyId), String>>);
-
-impl Health {
-    fn unusable_keys(&self) -> MutexGuard<'_, BTreeMap<(SignerId, KeyId), String>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// The job.
 pub struct SignerHealth(pub Signers);
@@ -97,7 +86,7 @@ impl Signers {
         able_signers.extend(self.offline());
         let not_admitted = self.not_admitted();
         able_signers.retain(|signer| !not_admitted.contains_key(signer));
-        let unusable_keys = self.0.health.unusable_keys();
+        let unusable_keys = self.lock_unusable_keys();
         able_signers.retain(|signer| !unusable_keys.contains_key(&(*signer, key)));
         able_signers
     }
@@ -112,7 +101,7 @@ impl Signers {
 
     /// Returns the signers that can't use a key, and why.
     pub fn unusable_keys(&self) -> BTreeMap<(SignerId, KeyId), String> {
-        self.0.health.unusable_keys().clone()
+        self.lock_unusable_keys().clone()
     }
 
     /// Remembers that a signer can't use a key, until it says that it can. Ignores an offline signer that waits
@@ -121,11 +110,15 @@ impl Signers {
         if self.needs_visit(signer) {
             return;
         }
-        let before = self.0.health.unusable_keys().insert((signer, key), reason.to_owned());
+        let before = self.lock_unusable_keys().insert((signer, key), reason.to_owned());
         if before.is_none() {
             tracing::warn!(%signer, %key, reason, "a signer can't use its key");
             self.changed();
         }
+    }
+
+    fn lock_unusable_keys(&self) -> MutexGuard<'_, BTreeMap<(SignerId, KeyId), String>> {
+        self.0.unusable_keys.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Wakes the jobs that wait for signers.
@@ -204,7 +197,7 @@ impl Signers {
                 if matches!(refusal.rule, Rule::SignerNotInSet | Rule::KeyState) => {}
             _ => return Err(StepError::Unavailable(reason)),
         }
-        self.0.health.unusable_keys().remove(&(signer, key));
+        self.lock_unusable_keys().remove(&(signer, key));
         tracing::info!(%signer, %key, "a signer can use its key again");
         self.changed();
         Ok(Next::Done)

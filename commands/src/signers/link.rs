@@ -1,13 +1,14 @@
 //! One connection to a signer. Many requests can be open at the same time. If an answer is lost,
 //! the caller decides whether to repeat the request.
 
-use super::{Limits, SignerFigures};
+use super::SignerFigures;
 use std::{
     collections::HashMap,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
+    time::Duration,
 };
 use strongroom_domain::protocol::{Order, Reply};
 use strongroom_signer_connection::{Frame, Inbox, encode};
@@ -20,6 +21,11 @@ use tokio::{
 
 /// Frames that may wait for the socket. Further callers wait until there is room.
 const MAX_QUEUED_FRAMES: usize = 64;
+
+/// The time limit for one answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
+/// The connection is closed if the signer owes an answer and sends nothing for so long.
+const SILENCE_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Why there is no answer. The signer may have executed the order, unless it was `Unsendable`.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
@@ -41,7 +47,6 @@ pub(super) struct Link {
     next: AtomicU64,
     outgoing: mpsc::Sender<Vec<u8>>,
     shared: Arc<Shared>,
-    limits: Limits,
     tasks: [AbortHandle; 2],
     /// The figures in the signer's last status.
     figures: Mutex<Option<SignerFigures>>,
@@ -61,7 +66,7 @@ struct PendingRequest {
 
 impl Link {
     /// Uses a stream whose handshake is done.
-    pub(super) fn open<S>(stream: S, limits: Limits) -> Self
+    pub(super) fn open<S>(stream: S) -> Self
     where
         S: AsyncRead + AsyncWrite + Send + 'static,
     {
@@ -71,10 +76,10 @@ impl Link {
             waiting: Mutex::new(HashMap::new()),
             end_reason: watch::Sender::new(None),
         });
-        let reader = tokio::spawn(read(Arc::clone(&shared), reading, limits)).abort_handle();
-        let writer = tokio::spawn(write(Arc::clone(&shared), writing, frames, limits));
+        let reader = tokio::spawn(read(Arc::clone(&shared), reading)).abort_handle();
+        let writer = tokio::spawn(write(Arc::clone(&shared), writing, frames));
         let tasks = [reader, writer.abort_handle()];
-        Self { next: AtomicU64::new(1), outgoing, shared, limits, tasks, figures: Mutex::default() }
+        Self { next: AtomicU64::new(1), outgoing, shared, tasks, figures: Mutex::default() }
     }
 
     /// Sends an order and waits for the answer.
@@ -95,12 +100,11 @@ impl Link {
             }
             answered.await.map_err(|_over| self.closed_error())
         };
-        let body =
-            timeout(self.limits.answer, request).await.map_err(|_late| LinkError::Late)??;
+        let body = timeout(ANSWER_TIMEOUT, request).await.map_err(|_late| LinkError::Late)??;
         let reply = serde_json::from_slice(&body);
         let reply: Reply = reply.map_err(|error| LinkError::Malformed(error.to_string()))?;
-        if let Reply::Status { version, free_bytes, .. } = &reply {
-            let figures = SignerFigures::new(version, *free_bytes);
+        if let Reply::Status { version, edition, free_bytes, .. } = &reply {
+            let figures = SignerFigures::new(version, *edition, *free_bytes);
             *self.figures.lock().unwrap_or_else(PoisonError::into_inner) = Some(figures);
         }
         Ok(reply)
@@ -157,11 +161,9 @@ impl Shared {
     fn end(&self, mut reason: String) {
         reason.truncate(reason.find(": https://").unwrap_or(reason.len()));
         self.end_reason.send_if_modified(|end_reason| {
-            let first = end_reason.is_none();
-            if first {
-                *end_reason = Some(reason);
-            }
-            first
+            let is_first = end_reason.is_none();
+            end_reason.get_or_insert(reason);
+            is_first
         });
         self.lock().clear();
     }
@@ -183,20 +185,17 @@ impl Shared {
 }
 
 /// Delivers answers until the connection ends.
-async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>, limits: Limits) {
+async fn read<S: AsyncRead>(shared: Arc<Shared>, mut stream: ReadHalf<S>) {
     let mut inbox = Inbox::default();
-    let mut last_received = Instant::now();
     let reason = loop {
-        match timeout(limits.silence, stream.read_buf(inbox.buffer())).await {
+        match timeout(SILENCE_TIMEOUT, stream.read_buf(inbox.buffer())).await {
             Ok(Ok(0)) => break "the signer closed the connection".to_owned(),
-            Ok(Ok(_)) => last_received = Instant::now(),
+            Ok(Ok(_)) => {}
             Ok(Err(error)) => break error.to_string(),
             // A silent signer is at fault only if it owes an answer. A stopped process keeps its
             // connections open.
             Err(_silence) => {
-                let is_overdue =
-                    shared.oldest().is_some_and(|since| since.elapsed() >= limits.silence);
-                if is_overdue && last_received.elapsed() >= limits.silence {
+                if shared.oldest().is_some_and(|since| since.elapsed() >= SILENCE_TIMEOUT) {
                     break "the signer does not answer".to_owned();
                 }
                 continue;
@@ -215,14 +214,13 @@ async fn write<S: AsyncWrite>(
     shared: Arc<Shared>,
     mut stream: WriteHalf<S>,
     mut frames: mpsc::Receiver<Vec<u8>>,
-    limits: Limits,
 ) {
     while let Some(frame) = frames.recv().await {
         let sent = async {
             stream.write_all(&frame).await?;
             if frames.is_empty() { stream.flush().await } else { Ok(()) }
         };
-        let reason = match timeout(limits.answer, sent).await {
+        let reason = match timeout(ANSWER_TIMEOUT, sent).await {
             Ok(Ok(())) => continue,
             Ok(Err(error)) => error.to_string(),
             Err(_late) => "the signer doesn't read what it is sent".to_owned(),

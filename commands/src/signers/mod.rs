@@ -21,10 +21,7 @@ pub use health::SignerHealth;
 pub use turns::Turns;
 
 use self::{
-    figures::RecentOrders,
-    health::Health,
     link::LinkError,
-    offline::Awaited,
     peer::{Needed, Peer, SignerConnection},
     witness::SignerWitness,
 };
@@ -33,9 +30,8 @@ use crate::{
     checkpoints::{Board, Witness},
 };
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex},
-    time::Duration,
 };
 use strongroom_domain::{
     KeyId, Rule, SignerId,
@@ -43,42 +39,6 @@ use strongroom_domain::{
 };
 use strongroom_signer_connection::TlsKey;
 use tokio::{sync::watch, task::JoinSet};
-
-/// Time limits of the connections to signers.
-#[derive(Clone, Copy, Debug)]
-pub struct Limits {
-    /// For connecting and the TLS handshake.
-    pub connect: Duration,
-    /// For one answer.
-    pub answer: Duration,
-    /// The connection is closed if the signer owes an answer and sends nothing for so long.
-    pub silence: Duration,
-    /// How often the server asks for the signer's status while it sends nothing else. Less than the
-    /// signer's idle limit.
-    pub keep_alive: Duration,
-    /// How long an order waits for a signer that is not connected.
-    pub reconnect_timeout: Duration,
-    /// How long an order waits until a connected signer has read the log.
-    pub catch_up_timeout: Duration,
-    /// The delay before the second attempt to connect. It doubles up to `longest_pause`.
-    pub shortest_pause: Duration,
-    pub longest_pause: Duration,
-}
-
-impl Default for Limits {
-    fn default() -> Self {
-        Self {
-            connect: Duration::from_secs(5),
-            answer: Duration::from_secs(30),
-            silence: Duration::from_secs(4),
-            keep_alive: Duration::from_secs(5),
-            reconnect_timeout: Duration::from_millis(500),
-            catch_up_timeout: Duration::from_secs(3),
-            shortest_pause: Duration::from_millis(100),
-            longest_pause: Duration::from_secs(2),
-        }
-    }
-}
 
 /// The address of a signer. The charter has the key with which it must sign the handshake.
 pub struct SignerEndpoint {
@@ -98,9 +58,13 @@ struct Inner {
     board: Board,
     /// Changes whenever orders may succeed or fail that didn't before, such as when a signer connects. Wakes jobs.
     changed: Arc<watch::Sender<u64>>,
-    health: Health,
-    awaited: Awaited,
-    recent_orders: RecentOrders,
+    /// The signers that can't use a key, and why. After a restart all count as working until an order fails.
+    unusable_keys: Mutex<BTreeMap<(SignerId, KeyId), String>>,
+    /// The offline signers from which the server needs an answer that their last visit didn't bring, with the number of
+    /// that visit. After the next visit the number is outdated.
+    awaited: Mutex<BTreeMap<SignerId, u32>>,
+    /// The last orders to sign for transfers, the oldest first.
+    recent_orders: Mutex<VecDeque<TimedOrder>>,
     /// Decides for each key which holders sign next.
     turns: Mutex<BTreeMap<KeyId, Turns>>,
     _tasks: JoinSet<()>,
@@ -116,13 +80,12 @@ impl Signers {
         board: &Board,
         head_signer: &Arc<dyn HeadSigner>,
     ) -> Self {
-        let limits = Limits::default();
         let changed = Arc::new(watch::Sender::new(0));
         let mut peers = BTreeMap::new();
         let mut tasks = JoinSet::new();
         for endpoint in endpoints {
             let signer = endpoint.signer;
-            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed), limits);
+            let peer = Peer::new(tls_key, endpoint, Arc::clone(&changed));
             let peer = Arc::new(peer);
             let head_signer = Arc::clone(head_signer);
             tasks.spawn(push::keep(Arc::clone(&peer), bus.clone(), board.clone(), head_signer));
@@ -134,9 +97,9 @@ impl Signers {
             peers,
             board: board.clone(),
             changed,
-            health: Health::default(),
-            awaited: Awaited::default(),
-            recent_orders: RecentOrders::default(),
+            unusable_keys: Mutex::default(),
+            awaited: Mutex::default(),
+            recent_orders: Mutex::default(),
             turns: Mutex::default(),
             _tasks: tasks,
         }))
@@ -144,9 +107,7 @@ impl Signers {
 
     /// Returns the signers that are connected.
     pub fn connected_signers(&self) -> BTreeSet<SignerId> {
-        let is_connected =
-            |peer: &Peer| matches!(*peer.connection.borrow(), SignerConnection::Connected { .. });
-        self.0.peers.iter().filter(|(_, peer)| is_connected(peer)).map(|(id, _)| *id).collect()
+        self.positions().into_keys().collect()
     }
 
     /// Returns the signers that can't be asked, and why.
@@ -178,7 +139,7 @@ impl Signers {
         };
         let peers = self.0.peers.values();
         let witness = |peer: &Arc<Peer>| -> Option<Arc<dyn Witness>> {
-            Some(Arc::new(SignerWitness::new(name(peer.signer)?, Arc::clone(peer))))
+            Some(Arc::new(SignerWitness { name: name(peer.signer)?, peer: Arc::clone(peer) }))
         };
         peers.filter_map(witness).collect()
     }
@@ -197,24 +158,15 @@ impl Signers {
             return answer;
         }
         let peer = self.0.peers.get(&signer).ok_or(OrderError::Unknown { signer })?;
-        let unreachable = |reason: String| OrderError::Unreachable { signer, reason };
         let needed = Needed { read: at_least, seen_checkpoint: self.0.board.last() };
-        let link = peer.ready(needed).await.ok_or_else(|| match &*peer.connection.borrow() {
-            SignerConnection::OtherLog { reason } => {
-                OrderError::OtherLog { signer, reason: reason.clone() }
-            }
-            connection @ (SignerConnection::Disconnected { .. }
-            | SignerConnection::Connected { .. }) => {
-                unreachable(connection.reason_not_ready(needed))
-            }
-        })?;
+        let link = peer.ready(needed).await?;
         let began = self.0.clock.now();
         let reply = link.ask(order).await;
         self.remember_order(signer, order, began);
         let reply = reply.map_err(|error| match error {
             LinkError::Closed(reason) => OrderError::Lost { signer, reason },
             LinkError::Late => OrderError::Lost { signer, reason: error.to_string() },
-            LinkError::Unsendable(reason) => unreachable(reason),
+            LinkError::Unsendable(reason) => OrderError::Unreachable { signer, reason },
             LinkError::Malformed(reason) => OrderError::Malformed { signer, reason },
         })?;
         if matches!(&reply, Reply::Refused(refusal) if wants_checkpoint(refusal.rule)) {

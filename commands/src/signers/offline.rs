@@ -5,7 +5,7 @@ use super::{OrderError, Signers, is_temporary};
 use crate::worker::{Next, StepError, Wait};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{MutexGuard, PoisonError},
 };
 use strongroom_domain::{
     SignerId, State,
@@ -14,22 +14,15 @@ use strongroom_domain::{
     signer::Visited,
 };
 
-/// The offline signers from which the server needs an answer that their last visit didn't bring, with the number of
-/// that visit. After the next visit the number is outdated.
-#[derive(Default)]
-pub(super) struct Awaited(Mutex<BTreeMap<SignerId, u32>>);
-
-impl Awaited {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<SignerId, u32>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 fn last_visit(state: &State, signer: SignerId) -> Option<&Visited> {
     state.signers.get(&signer)?.visit.as_ref()
 }
 
 impl Signers {
+    fn awaited(&self) -> MutexGuard<'_, BTreeMap<SignerId, u32>> {
+        self.0.awaited.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     /// The signers that the charter enrols without a network.
     pub(super) fn offline(&self) -> BTreeSet<SignerId> {
         self.0.bus.read(|state| {
@@ -57,13 +50,13 @@ impl Signers {
             Some(reply) => return Some(Ok(reply)),
             None => "it has not been asked yet".to_owned(),
         };
-        self.0.awaited.lock().insert(signer, number);
+        self.awaited().insert(signer, number);
         Some(Err(OrderError::Unvisited { signer, reason }))
     }
 
     /// Whether custodians must visit the signer before it can answer.
     pub(crate) fn needs_visit(&self, signer: SignerId) -> bool {
-        let insufficient_visit = self.0.awaited.lock().get(&signer).copied();
+        let insufficient_visit = self.awaited().get(&signer).copied();
         let number = |state: &State| last_visit(state, signer).map_or(0, |visit| visit.number);
         insufficient_visit.is_some_and(|visit| visit == self.0.bus.read(number))
     }

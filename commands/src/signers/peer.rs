@@ -1,13 +1,21 @@
 //! What the server knows of one signer, and how it connects to it. The charter must name the
 //! signer's identity key.
 
-use super::{Limits, SignerEndpoint, link::Link, programs::HeardProgram};
+use super::{OrderError, SignerEndpoint, link::Link, programs::HeardProgram};
 use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 use strongroom_domain::{SignerId, State};
 use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{net::TcpStream, sync::watch, time::timeout};
 use tokio_rustls::TlsConnector;
+
+/// The time limit for connecting and the TLS handshake.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
+/// How long an order waits for a signer that is not connected.
+const RECONNECT_TIMEOUT: Duration = Duration::from_millis(500);
+/// How long an order waits until a connected signer has read the log.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone)]
 pub(super) enum SignerConnection {
@@ -44,25 +52,12 @@ impl SignerConnection {
             Self::Connected { .. } => None,
         }
     }
-
-    /// Says why the signer isn't ready for an order: it is not connected, or hasn't read enough.
-    pub(super) fn reason_not_ready(&self, needed: Needed) -> String {
-        match self {
-            Self::Disconnected { reason, .. } | Self::OtherLog { reason } => reason.clone(),
-            Self::Connected { acknowledged, .. } if *acknowledged < needed.read => {
-                let read = needed.read;
-                format!("it has read the log up to {acknowledged}, {read} is needed")
-            }
-            Self::Connected { .. } => "it has not seen the newest checkpoint yet".to_owned(),
-        }
-    }
 }
 
 /// A configured signer, and its connection.
 pub(super) struct Peer {
     pub(super) signer: SignerId,
     pub(super) connection: watch::Sender<SignerConnection>,
-    pub(super) limits: Limits,
     address: String,
     tls_key: TlsKey,
     /// Wakes the jobs that wait for signers.
@@ -77,13 +72,11 @@ impl Peer {
         tls_key: &TlsKey,
         endpoint: SignerEndpoint,
         changed: Arc<watch::Sender<u64>>,
-        limits: Limits,
     ) -> Self {
         let reason = "not tried yet".to_owned();
         Self {
             signer: endpoint.signer,
             connection: watch::Sender::new(SignerConnection::Disconnected { reason, action: None }),
-            limits,
             address: endpoint.address,
             tls_key: tls_key.clone(),
             changed,
@@ -125,21 +118,42 @@ impl Peer {
         }
     }
 
+    /// Returns the connection once the signer is far enough, or why it can't be asked.
+    pub(super) async fn ready(&self, needed: Needed) -> Result<Arc<Link>, OrderError> {
+        if let Some(link) = self.wait_until_ready(needed).await {
+            return Ok(link);
+        }
+        let signer = self.signer;
+        let reason = match self.connection.borrow().clone() {
+            SignerConnection::OtherLog { reason } => {
+                return Err(OrderError::OtherLog { signer, reason });
+            }
+            SignerConnection::Disconnected { reason, .. } => reason,
+            SignerConnection::Connected { acknowledged, .. } if acknowledged < needed.read => {
+                format!("it has read the log up to {acknowledged}, {} is needed", needed.read)
+            }
+            SignerConnection::Connected { .. } => {
+                "it has not seen the newest checkpoint yet".to_owned()
+            }
+        };
+        Err(OrderError::Unreachable { signer, reason })
+    }
+
     /// Returns the connection once the signer is far enough. `None` if that takes longer than the
-    /// limits allow.
-    pub(super) async fn ready(&self, needed: Needed) -> Option<Arc<Link>> {
+    /// time limits allow.
+    async fn wait_until_ready(&self, needed: Needed) -> Option<Arc<Link>> {
         let mut connection = self.connection.subscribe();
         let reconnected = connection
             .wait_for(|connection| !matches!(connection, SignerConnection::Disconnected { .. }));
         // The guard that it returns locks the sender, so it is dropped at once.
-        drop(timeout(self.limits.reconnect_timeout, reconnected).await.ok()?.ok()?);
+        drop(timeout(RECONNECT_TIMEOUT, reconnected).await.ok()?.ok()?);
         let ready = connection.wait_for(|connection| match connection {
             SignerConnection::Connected { acknowledged, seen_checkpoint, .. } => {
                 *acknowledged >= needed.read && *seen_checkpoint >= needed.seen_checkpoint
             }
             SignerConnection::Disconnected { .. } | SignerConnection::OtherLog { .. } => true,
         });
-        match &*timeout(self.limits.catch_up_timeout, ready).await.ok()?.ok()? {
+        match &*timeout(CATCH_UP_TIMEOUT, ready).await.ok()?.ok()? {
             SignerConnection::Connected { link, .. } => Some(Arc::clone(link)),
             SignerConnection::Disconnected { .. } | SignerConnection::OtherLog { .. } => None,
         }
@@ -165,8 +179,8 @@ impl Peer {
             let name = ServerName::try_from(TLS_NAME).map_err(std::io::Error::other)?;
             TlsConnector::from(Arc::new(tls)).connect(name, socket).await.map_err(explain_handshake)
         };
-        match timeout(self.limits.connect, handshake).await {
-            Ok(Ok(stream)) => Ok(Link::open(stream, self.limits)),
+        match timeout(CONNECT_TIMEOUT, handshake).await {
+            Ok(Ok(stream)) => Ok(Link::open(stream)),
             Ok(Err(error)) => Err(format!("{}: {error}", self.address)),
             Err(_late) => Err(format!("{}: no connection in time", self.address)),
         }

@@ -2,12 +2,12 @@
 
 use super::{Signers, peer::Peer};
 use crate::{
-    Bus, Request,
+    Bus,
     worker::{Next, Wait},
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Actor, Command, Digest, SignerId, State,
+    Command, Digest, SignerId, State,
     charter::Role,
     check_programs,
     signer::{ProgramReport, Reach},
@@ -33,8 +33,8 @@ pub(super) async fn record_report(peer: &Peer, bus: &Bus, report: Option<Program
         None => Some("it sent none".to_owned()),
         Some(report) if bus.read(|state| is_recorded(state, signer, &report)) => None,
         Some(report) => {
-            let request = Request::new(Command::ReachSigner { signer, report }, Actor::Saga);
-            bus.execute(request).await.err().map(|error| error.to_string())
+            let recorded = bus.record(Command::ReachSigner { signer, report }).await;
+            recorded.err().map(|error| error.to_string())
         }
     };
     peer.heard_program().problem = problem;

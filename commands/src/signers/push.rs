@@ -9,12 +9,12 @@ use super::{
     witness::has_other_log,
 };
 use crate::{
-    Bus, Request,
+    Bus,
     checkpoints::{Board, CosignedCheckpoint, News},
 };
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Command, Digest, Head, Rule,
+    Command, Digest, Head, Rule,
     protocol::{LogEntry, Order, Reply},
     signer::ProgramReport,
 };
@@ -29,6 +29,12 @@ const MAX_MESSAGE_BYTES: usize = 2 * 1024 * 1024;
 /// A longer read of our own log is cancelled. Otherwise one that hangs would keep the signer
 /// disconnected.
 const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How often the server asks for the signer's status. Less than the signer's idle limit.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
+/// The delay before the second attempt to connect. It doubles up to [`MAX_PAUSE`].
+const MIN_PAUSE: Duration = Duration::from_millis(100);
+const MAX_PAUSE: Duration = Duration::from_secs(2);
 
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
@@ -53,7 +59,7 @@ pub(super) async fn keep(
     board: Board,
     head_signer: Arc<dyn HeadSigner>,
 ) {
-    let mut pause = peer.limits.shortest_pause;
+    let mut pause = MIN_PAUSE;
     // Logs an outage once, not every two seconds.
     let mut last_reason = String::new();
     loop {
@@ -75,13 +81,9 @@ pub(super) async fn keep(
             SessionEnd::OtherLog(reason) => SignerConnection::OtherLog { reason },
         });
         record_loss(&peer, &bus, reason).await;
-        pause = if reached { peer.limits.shortest_pause } else { longer(&peer, pause) };
+        pause = if reached { MIN_PAUSE } else { (pause * 2).min(MAX_PAUSE) };
         sleep(pause).await;
     }
-}
-
-fn longer(peer: &Peer, pause: Duration) -> Duration {
-    pause.saturating_mul(2).min(peer.limits.longest_pause)
 }
 
 /// Records in the log that the signer is not connected. The domain ignores repetitions.
@@ -91,7 +93,7 @@ async fn record_loss(peer: &Peer, bus: &Bus, reason: String) {
         return;
     }
     let command = Command::LoseSigner { signer: peer.signer, reason };
-    if let Err(error) = bus.execute(Request::new(command, Actor::Saga)).await {
+    if let Err(error) = bus.record(command).await {
         tracing::warn!(signer = %peer.signer, %error, "can't record whether a signer is connected");
     }
 }
@@ -144,19 +146,19 @@ impl Conversation<'_> {
         head_signer: &dyn HeadSigner,
         reached: &mut bool,
     ) -> Result<Infallible, SessionEnd> {
-        let peer = self.peer;
-        let bus = self.bus;
-        let link = self.link;
+        let Self { peer, bus, link, .. } = self;
         // A signer with another log must get nothing of ours, so this is checked first.
         let SignerStatus { genesis, mut head, .. } = status(peer, bus, link).await?;
-        check_genesis(bus, genesis).await?;
+        if let Some(leaf) = genesis {
+            check_is_in_our_log(bus, Head { position: Position::FIRST, leaf }).await?;
+        }
         check_is_in_our_log(bus, head).await?;
         // These show the signer how old the entries are that it missed.
         self.unsent = board.earlier(head.position.get());
         let caught_up = bus.log().head().position;
         let next = head.position.next().unwrap_or(Position::LAST);
         let mut entries = bus.log().subscribe(next);
-        let mut next_status = self.next_status();
+        let mut next_status = Instant::now() + KEEP_ALIVE_INTERVAL;
         loop {
             self.is_following |= head.position >= caught_up;
             self.set_connection(head);
@@ -171,7 +173,7 @@ impl Conversation<'_> {
                     let batch = match batch {
                         // Meanwhile the signer stays connected.
                         Err(ReadError::Unavailable { .. }) => {
-                            sleep(peer.limits.shortest_pause).await;
+                            sleep(MIN_PAUSE).await;
                             continue;
                         }
                         batch => batch?,
@@ -192,15 +194,10 @@ impl Conversation<'_> {
                     if *reached {
                         record_report(peer, bus, report).await;
                     }
-                    next_status = self.next_status();
+                    next_status = Instant::now() + KEEP_ALIVE_INTERVAL;
                 }
             }
         }
-    }
-
-    fn next_status(&self) -> Instant {
-        let now = Instant::now();
-        now.checked_add(self.peer.limits.keep_alive).unwrap_or(now)
     }
 
     /// Checks that the signer still answers, and returns what it says it runs.
@@ -330,11 +327,6 @@ async fn check_is_in_our_log(bus: &Bus, head: Head) -> Result<(), SessionEnd> {
     Err(SessionEnd::OtherLog(reason))
 }
 
-async fn check_genesis(bus: &Bus, genesis: Option<Digest>) -> Result<(), SessionEnd> {
-    let Some(leaf) = genesis else { return Ok(()) };
-    check_is_in_our_log(bus, Head { position: Position::FIRST, leaf }).await
-}
-
 /// Splits a batch of entries into messages.
 fn split(batch: &[Record]) -> Vec<&[Record]> {
     let mut parts = Vec::new();
@@ -395,6 +387,7 @@ fn entry(record: &Record) -> Result<LogEntry, SessionEnd> {
 }
 
 /// Returns how the session ends after a reply that isn't the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
 fn unexpected(reply: &Reply) -> SessionEnd {
     match reply {
         // The signer was restarted meanwhile, and needs earlier entries again.
@@ -420,19 +413,7 @@ fn unexpected(reply: &Reply) -> SessionEnd {
             reason: format!("corrupt: {reason}"),
             action: "repair what the signer says, then restart it (docs/operate/problems.md)",
         },
-        Reply::Status { .. }
-        | Reply::Confirmed { .. }
-        | Reply::Abstained { .. }
-        | Reply::Cosigned { .. }
-        | Reply::WitnessConflict { .. }
-        | Reply::Usable
-        | Reply::Entries { .. }
-        | Reply::Covered { .. }
-        | Reply::EpochConfirmed { .. }
-        | Reply::Spoke { .. }
-        | Reply::Signatures { .. } => {
-            SessionEnd::Lost("it sent a reply that doesn't fit the order".to_owned())
-        }
+        _ => SessionEnd::Lost("it sent a reply that doesn't fit the order".to_owned()),
     }
 }
 

@@ -10,7 +10,7 @@ use strongroom_chains::threshold::{
 use strongroom_domain::{
     Bytes, SignerId,
     key::ActiveKey,
-    protocol::{Order, Reply, Sealed, SignerBroadcast, Work},
+    protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
 };
 use uuid::Uuid;
 
@@ -42,10 +42,21 @@ pub(crate) enum SessionError {
     Unsignable(String),
 }
 
+/// Returns why a signer didn't do its part.
+pub(crate) fn describe_failure(signer: SignerId, answer: Answer) -> String {
+    let reason = match answer {
+        Err(error) => return error.to_string(),
+        Ok(Reply::Refused(refusal)) => refusal.to_string(),
+        Ok(Reply::Unavailable { reason } | Reply::Corrupt { reason, .. }) => reason,
+        Ok(_) => "it sent a reply that doesn't fit the order".to_owned(),
+    };
+    format!("signer {signer}: {reason}")
+}
+
 /// The messages of a round.
 struct RoundMessages {
     broadcasts: Vec<SignerBroadcast>,
-    private_messages: BTreeMap<SignerId, Vec<Sealed>>,
+    private_messages: BTreeMap<SignerId, Vec<PrivateMessage>>,
 }
 
 impl SigningSession<'_> {
@@ -109,7 +120,7 @@ impl SigningSession<'_> {
         let mut next = RoundMessages { broadcasts: Vec::new(), private_messages: BTreeMap::new() };
         let mut interruptions = BTreeMap::new();
         for (signer, answer) in answers {
-            if let Ok(Reply::Spoke { message, private_messages }) = answer {
+            if let Ok(Reply::Stepped { message, private_messages }) = answer {
                 next.broadcasts.push(SignerBroadcast { signer, message });
                 // Drops messages that name another sender. Their receivers report them as missing.
                 for private_message in private_messages

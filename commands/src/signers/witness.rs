@@ -2,8 +2,8 @@
 //! the log up to the checkpoint.
 
 use super::{
-    link::LinkError,
-    peer::{Needed, Peer, SignerConnection},
+    OrderError,
+    peer::{Needed, Peer},
 };
 use crate::checkpoints::{Answer, Submission, Witness};
 use std::sync::Arc;
@@ -14,26 +14,18 @@ use strongroom_domain::{
 use strongroom_store::BoxFuture;
 
 pub(super) struct SignerWitness {
-    name: String,
-    peer: Arc<Peer>,
+    pub(super) name: String,
+    pub(super) peer: Arc<Peer>,
 }
 
 impl SignerWitness {
-    pub(super) const fn new(name: String, peer: Arc<Peer>) -> Self {
-        Self { name, peer }
-    }
-
     async fn ask(&self, submission: &Submission) -> Answer {
         let needed = Needed { read: submission.size, seen_checkpoint: 0 };
-        let Some(link) = self.peer.ready(needed).await else {
-            let connection = self.peer.connection.borrow();
-            return match &*connection {
-                SignerConnection::OtherLog { reason } => Answer::Fork(reason.clone()),
-                not_ready @ (SignerConnection::Disconnected { .. }
-                | SignerConnection::Connected { .. }) => {
-                    Answer::Unavailable(not_ready.reason_not_ready(needed))
-                }
-            };
+        let link = match self.peer.ready(needed).await {
+            Ok(link) => link,
+            Err(OrderError::OtherLog { reason, .. }) => return Answer::Fork(reason),
+            Err(OrderError::Unreachable { reason, .. }) => return Answer::Unavailable(reason),
+            Err(error) => return Answer::Unavailable(error.to_string()),
         };
         let order = Order::Cosign {
             old: submission.old,
@@ -42,11 +34,11 @@ impl SignerWitness {
         };
         match link.ask(&order).await {
             Ok(reply) => self.judge(reply),
-            Err(error @ LinkError::Unsendable(_)) => Answer::Refused(error.to_string()),
             Err(error) => Answer::Unavailable(error.to_string()),
         }
     }
 
+    #[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
     fn judge(&self, reply: Reply) -> Answer {
         match reply {
             Reply::Cosigned { signature } => Answer::Cosigned(signature),
@@ -59,17 +51,7 @@ impl SignerWitness {
             Reply::Refused(refusal) => Answer::Refused(refusal.to_string()),
             Reply::Unavailable { reason } => Answer::Unavailable(reason),
             Reply::Corrupt { reason, .. } => Answer::Refused(format!("corrupt: {reason}")),
-            Reply::Status { .. }
-            | Reply::Confirmed { .. }
-            | Reply::Abstained { .. }
-            | Reply::EpochConfirmed { .. }
-            | Reply::Spoke { .. }
-            | Reply::Signatures { .. }
-            | Reply::Usable
-            | Reply::Entries { .. }
-            | Reply::Covered { .. } => {
-                Answer::Refused("it sent a reply that doesn't fit the order".to_owned())
-            }
+            _ => Answer::Refused("it sent a reply that doesn't fit the order".to_owned()),
         }
     }
 }

@@ -6,14 +6,15 @@
 //! Only Bitcoin's family has such wallets. So this file depends on that family, unlike all other background jobs.
 
 use super::{
-    Memory, SHORT_WAIT, Transfers, active_key,
-    sign::{Signing, order_failure, signed_attempt},
-    signing_failed::{SignerFailure, signer_failure},
+    Memory, SHORT_WAIT, Transfers,
+    sign::{Signing, signed_attempt},
+    signing_failed::SignerFailure,
+    spender::record_found,
     trusted_holders, wait_for_key,
     watch::Watching,
 };
 use crate::{
-    ChainNodes,
+    ChainNodes, lookup,
     signers::programs::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
@@ -35,10 +36,7 @@ use strongroom_domain::{
     check_frozen,
     key::{ActiveKey, Custody},
     policy::Label,
-    protocol::{Order, Reply},
-    transfer::{
-        AttemptAuthorised, AttemptFound, Attempts, PartiallySigned, Transfer, TransferRequest,
-    },
+    transfer::{AttemptAuthorised, Attempts, PartiallySigned, Transfer, TransferRequest},
 };
 use strongroom_node_clients::{BitcoinNode, NodeError};
 
@@ -107,7 +105,7 @@ impl StoredAttempt {
             return refuse(Rule::TransferState, "there is no such transfer");
         };
         let Transfer::Signing(attempts) = transfer else { return Ok(transfer.not_now()?) };
-        let key = active_key(state, attempts.current.key)?.clone();
+        let key = lookup::key(state, attempts.current.key)?.active()?.clone();
         match key.plan.protocol.custody() {
             Custody::Cosigners => Ok(Self {
                 network: attempts.request.intent.network(),
@@ -274,9 +272,9 @@ impl Transfers {
         }
         // Signers refuse an attempt until enough witnesses have cosigned the entry that authorised
         // it.
-        let position = memory.signing.position();
+        let position = memory.signing.position;
         let key = attempts.current.key;
-        self.wait_until_covered(position, Some(key)).await?;
+        self.checkpoints.cover_for(key, position).await?;
         let is_first_try = memory.signing.failures == 0;
         memory.signing.failures = memory.signing.failures.saturating_add(1);
         let mut candidates = self.signers_to_ask(attempts, &attempt, trusted);
@@ -287,7 +285,7 @@ impl Transfers {
             let next_candidates = candidates.split_off(count);
             let requests = candidates
                 .iter()
-                .map(|signer| self.request_partial(id, *signer, &attempt, position));
+                .map(|signer| self.request_partial(attempts, *signer, &attempt, position));
             for (signer, partial) in join_all(requests).await {
                 match partial {
                     Ok(partial) => {
@@ -370,30 +368,18 @@ impl Transfers {
     }
 
     /// Asks a signer for its partial signature, and verifies it.
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`signer_failure` handles all other replies"
-    )]
     async fn request_partial(
         &self,
-        transfer: TransferId,
+        attempts: &Attempts,
         signer: SignerId,
         attempt: &MultisigAttempt,
         position: u64,
     ) -> (SignerId, Result<Partial, SignerFailure>) {
-        let order = Order::SignAlone { transfer, attempt: attempt.number };
-        let reply = self.signers.order(signer, &order, position).await;
-        let signatures =
-            reply.map_err(|error| order_failure(&error)).and_then(|reply| match reply {
-                Reply::Signatures { signatures } => Ok(signatures),
-                other => Err(signer_failure(signer, other)),
-            });
         // The signer may only be broken, so an invalid signature counts like none, and others are asked instead.
         let invalid =
             || SignerFailure::Unavailable(format!("signer {signer} gave no valid signature"));
-        let partial = signatures.and_then(|signatures| {
+        let partial = self.sign_alone(attempts, signer, position).await.and_then(|signatures| {
             let place = attempt.places.signers.get(&signer).copied().ok_or_else(invalid)?;
-            let signatures = signatures.iter().map(Bytes::array).collect::<Option<Vec<_>>>();
             let partial = Partial { place, signatures: signatures.ok_or_else(invalid)? };
             attempt.unsigned.check_partial(&partial).map_err(|_| invalid())?;
             Ok(partial)
@@ -493,14 +479,7 @@ impl Transfers {
                 ))
             })?;
             tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "others submitted it");
-            let command = if attempt == attempts.current.attempt {
-                Command::RecordSigned { transfer: id, signed: signed_attempt(attempt, signed) }
-            } else {
-                let raw = signed.raw;
-                let transaction = signed.id;
-                let found_attempt = AttemptFound { attempt, raw, transaction };
-                Command::RecordFound { transfer: id, attempt: found_attempt }
-            };
+            let command = record_found(id, attempt, attempt == attempts.current.attempt, signed);
             return self.execute(command).await.map(Some);
         }
         Ok(None)

@@ -125,7 +125,7 @@ fn with_highest_cap(
         |rule: &&PolicyRule| decision.verdicts.iter().any(|verdict| verdict.rule == rule.id);
     let limits = policy.rules.iter().filter(applies).filter_map(|rule| {
         let Demand::FeeCap(limit) = &rule.demand else { return None };
-        Some(limit.most)
+        Some(limit.max)
     });
     let mut fee_cap = limits.min()?;
     if intent.includes_fee {

@@ -43,7 +43,7 @@ impl Transfers {
         }
         // Signers abstain only if witnesses have cosigned the log that they go by.
         let position = self.bus.log().head().position.get();
-        self.wait_until_covered(position, None).await?;
+        self.checkpoints.wait_until_covered(position, 1).await?;
         let asking = attempts.named.iter().map(|signer| self.abstention(id, *signer, position));
         let mut abstentions = Vec::new();
         let mut silent = Vec::new();

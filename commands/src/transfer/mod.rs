@@ -27,6 +27,7 @@ mod spender;
 mod submit;
 mod watch;
 
+pub use crate::lookup::trusted_holders;
 pub use cosigners::{Cosigner, MultisigAttempt, PsbtError, StoredAttempt};
 pub(crate) use destination::estimate;
 pub use destination::{FeeEstimate, check_payment, default_fee_cap, pays_contract};
@@ -37,7 +38,7 @@ use self::{
     watch::{OnChain, Watching},
 };
 use crate::{
-    Bus, ChainNodes, CommandError, Request,
+    Bus, ChainNodes, CommandError,
     chain_nodes::no_node,
     checkpoints::Checkpoints,
     clearances::wait_for_observers,
@@ -50,16 +51,14 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{
-    Actor, Command, KeyId, Network, Refusal, Rule, SignerId, State, Stream, TransferId, WalletId,
+    Command, Network, Refusal, Rule, Stream, TransferId, WalletId,
     charter::Role,
-    check_frozen, check_trusted,
+    check_frozen,
     clearance::{About, Clearance},
     clearance_status,
     deposit::BlockRef,
-    key::ActiveKey,
     observation::ChainFact,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
-    wallet::Holding,
 };
 use strongroom_node_clients::ChainNode;
 use tokio::sync::Semaphore;
@@ -72,17 +71,11 @@ pub struct Settings {
     /// A transaction that waits this long for a block is replaced if the current fees are higher. A transfer that
     /// can't be signed is cancelled if a signer that may have signed it is silent for as long.
     pub stuck_after: Duration,
-    /// Replaces a transaction that waits for this many blocks, even before `stuck_after` is over.
-    pub stuck_after_blocks: u64,
 }
 
 impl Default for Settings {
     fn default() -> Self {
-        Self {
-            look_every: Duration::from_secs(30),
-            stuck_after: Duration::from_mins(20),
-            stuck_after_blocks: 3,
-        }
+        Self { look_every: Duration::from_secs(30), stuck_after: Duration::from_mins(20) }
     }
 }
 
@@ -277,17 +270,8 @@ impl Transfers {
 
     /// Returns what must end before signers may be asked. Signers check it themselves, too.
     fn blocked(&self, transfer: &Transfer) -> Option<Wait> {
-        let request: &TransferRequest = match transfer {
-            Transfer::Approved(request) => request,
-            Transfer::Signing(attempts) => &attempts.request,
-            Transfer::Unknown
-            | Transfer::Checking(_)
-            | Transfer::AwaitingApproval(_)
-            | Transfer::Signed(_)
-            | Transfer::Broadcast(_)
-            | Transfer::Confirmed(_)
-            | Transfer::Closed(_) => return None,
-        };
+        let needs_signers = matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_));
+        let request = transfer.request().filter(|_| needs_signers)?;
         if let Some(wait) = self.frozen(request).or_else(|| self.uncleared(transfer, request)) {
             return Some(wait);
         }
@@ -300,7 +284,7 @@ impl Transfers {
 
     /// Runs a command of the server, or waits if observers must agree first. The next step reads what has changed.
     async fn execute(&self, command: Command) -> Result<Next, StepError> {
-        match self.bus.execute(Request::new(command, Actor::Saga)).await {
+        match self.bus.record(command).await {
             Ok(_) => Ok(Next::Continue),
             Err(CommandError::Refused(refusal)) if refusal.rule == Rule::ObserversMissing => {
                 Ok(Next::Wait(wait_for_observers(refusal)))
@@ -314,10 +298,13 @@ impl Transfers {
         Wait::new(reason).until(after(self.bus.now(), delay))
     }
 
-    fn node(&self, network: Network) -> Result<(&dyn ChainNode, &Semaphore), StepError> {
-        let node = self.nodes.node(network).zip(self.lookups.get(&network));
-        let (node, lookups) = node.ok_or_else(|| no_node(network))?;
-        Ok((node.as_ref(), lookups))
+    /// Waits with an alarm, and looks regularly whether the cause is gone.
+    fn alarm(&self, reason: impl Into<String>, role: Role, action: impl Into<String>) -> Next {
+        Next::Wait(self.wait(self.settings.look_every, reason).alarm(role, action))
+    }
+
+    fn node(&self, network: Network) -> Result<&dyn ChainNode, StepError> {
+        Ok(self.nodes.node(network).ok_or_else(|| no_node(network))?.as_ref())
     }
 
     /// Returns the last block that the job `blocks` saw. A node that is behind lacks our transactions and what
@@ -346,21 +333,4 @@ fn undone_wait(wait: Wait, block: &BlockRef) -> Wait {
 fn wait_for_key(refusal: &Refusal) -> Next {
     let action = "propose to release the key, or to replace the wallet";
     Next::Wait(Wait::new(refusal.to_string()).alarm(Role::Initiator, action))
-}
-
-fn holding(state: &State, wallet: WalletId) -> Result<&Holding, Refusal> {
-    let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet");
-    state.wallets.get(&wallet).ok_or_else(unknown)?.holding()
-}
-
-/// Returns the key if it may be used: it exists and is not quarantined.
-fn active_key(state: &State, key: KeyId) -> Result<&ActiveKey, Refusal> {
-    let unknown = || Refusal::new(Rule::KeyState, "there is no such key");
-    state.keys.get(&key).ok_or_else(unknown)?.active()
-}
-
-/// Returns the key's holders that no officer has quarantined.
-pub fn trusted_holders(state: &State, key: &ActiveKey) -> Vec<SignerId> {
-    let is_trusted = |id: &SignerId| check_trusted(state, [id]).is_ok();
-    key.signers().into_iter().filter(is_trusted).collect()
 }

@@ -2,12 +2,13 @@
 //! append. No signer has heard of the transfer before, so until then it can fail without any abstention.
 
 use super::{
-    SHORT_WAIT, Transfers, active_key, cosigners::plan_multisig, destination, holding,
-    signing_failed::describe_unable, trusted_holders, wait_for_key,
+    SHORT_WAIT, Transfers, cosigners::plan_multisig, destination, signing_failed::describe_unable,
+    trusted_holders, wait_for_key,
 };
 use crate::{
-    ChainNodes, Request,
+    ChainNodes,
     chain_nodes::no_node,
+    lookup::{self, holding},
     signers::programs::ADMIT_OR_UPDATE,
     worker::{Next, StepError, Wait},
 };
@@ -19,7 +20,7 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payer, PlanError, Planned, Quote, family, key_address};
 use strongroom_domain::{
-    Actor, Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
+    Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     charter::Role,
     key::{ActiveKey, Custody},
     transfer::{Abstention, AttemptAuthorised, TransferRequest},
@@ -112,7 +113,7 @@ impl Transfers {
         let attempt =
             AttemptAuthorised { attempt: 1, unsigned, fee, key: payer.key.plan.key, signers };
         let command = Command::AuthoriseAttempt { transfer: id, attempt, spends };
-        let mut executing = pin!(self.bus.execute(Request::new(command, Actor::Saga)));
+        let mut executing = pin!(self.bus.record(command));
         // The first poll decides, and the state shows the reservation at once. So the next transfer of the
         // wallet is planned while the disk writes.
         let decided = poll!(executing.as_mut());
@@ -223,8 +224,7 @@ impl Transfers {
             | PlanError::AboveFeeCap(reason)
             | PlanError::Impossible(reason) => return self.fail(id, reason, Vec::new()).await,
         };
-        let wait = self.wait(self.settings.look_every, reason);
-        Ok(Next::Wait(wait.alarm(role, action)))
+        Ok(self.alarm(reason, role, action))
     }
 
     /// Derives the wallet's change address, unless the log has it or the network has no change.
@@ -239,11 +239,10 @@ impl Transfers {
             let Some(path) = path.filter(|path| holding.addresses.at(*path).is_none()) else {
                 return Ok(None);
             };
-            let key = active_key(state, holding.key)?;
+            let key = lookup::key(state, holding.key)?.active()?;
             Ok::<_, Refusal>(Some((path, key_address(key, holding.network, path))))
         });
-        let address = address.map_err(|refusal| StepError::Failed(refusal.to_string()))?;
-        let Some((path, address)) = address else { return Ok(None) };
+        let Some((path, address)) = address? else { return Ok(None) };
         let address = address
             .map_err(|error| StepError::Failed(format!("there is no change address: {error}")))?;
         let derived = AddressDerived { address, path, account: None };

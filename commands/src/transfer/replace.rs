@@ -4,11 +4,12 @@
 //! child pays for its parent. These two pay nobody: everything except the fee returns to the wallet.
 
 use super::{
-    Transfers, active_key, holding,
+    Transfers,
     submit::searchable,
-    trusted_holders, wait_for_key,
+    wait_for_key,
     watch::{OnChain, Watching},
 };
+use crate::lookup::{holding, key_and_holders};
 use crate::worker::{Next, StepError, Wait};
 use strongroom_chains::{Context, Estimate, PlanError, Planned, Stuck, TransferContext, family};
 use strongroom_domain::{
@@ -87,7 +88,7 @@ impl Transfers {
     }
 
     async fn wait_in_mempool(&self, attempts: &Attempts) -> Result<Next, StepError> {
-        let (node, _) = self.node(attempts.request.intent.network())?;
+        let node = self.node(attempts.request.intent.network())?;
         let delay = match &attempts.signed {
             Some(signed) => node.waits_for(&signed.transaction).await?,
             None => None,
@@ -112,12 +113,8 @@ impl Transfers {
         let network = attempts.request.intent.network();
         self.nodes.forget_quote(network).await;
         let ends_transfer = network.has_own_node() && attempts.request.is_automatic();
-        self.replace(
-            id,
-            attempts,
-            if ends_transfer { Some(ReturnPurpose::Cancellation) } else { returns },
-        )
-        .await
+        let returns = if ends_transfer { Some(ReturnPurpose::Cancellation) } else { returns };
+        self.replace(id, attempts, returns).await
     }
 
     /// Authorises an attempt that pays more, or one that pays nobody. After a crash here either nothing has happened,
@@ -154,8 +151,7 @@ impl Transfers {
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
             let holding = holding(state, attempts.request.intent.wallet)?;
-            let key = active_key(state, holding.key)?;
-            let holders = (key.clone(), trusted_holders(state, key));
+            let holders = key_and_holders(state, holding.key)?;
             let approved = attempts.request.intent.fee_cap;
             let cap = if cancels { cancellation_cap(state, attempts) } else { approved };
             // Earlier attempts may have paid fees without moving anything, and the cap is for all attempts together.
@@ -176,7 +172,7 @@ impl Transfers {
             Err(plan_error) => return self.not_replaced(id, attempts, cancels, plan_error).await,
         };
         // Without this simulation, signers would sign one attempt after the other that the node then rejects.
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         if let Estimate::Fails { reason } = node.simulate(&unsigned).await? {
             return self.not_replaced(id, attempts, cancels, PlanError::WouldFail(reason)).await;
         }
@@ -217,8 +213,7 @@ impl Transfers {
                 (reason, (Role::Initiator, action))
             }
         };
-        let wait = self.wait(self.settings.look_every, format!("stuck: {reason}"));
-        Ok(Next::Wait(wait.alarm(role, action)))
+        Ok(self.alarm(format!("stuck: {reason}"), role, action))
     }
 
     /// Returns the wait for the expiry of earlier transactions, if nothing else excludes them.
@@ -233,7 +228,7 @@ impl Transfers {
 
     /// Ends a transfer whose transactions have all expired, unless the chain has one of them.
     async fn lapse(&self, id: TransferId, network: Network) -> Result<Next, StepError> {
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         let block = node.tip().await?;
         let attempts = self.bus.read(|state| TransferContext::of(state, id)?.decode_all())?;
         let transactions =
@@ -244,8 +239,7 @@ impl Transfers {
                 let reason = format!("the chain has attempt {attempt}: transaction {transaction}");
                 let action = "if this stays so, look the transaction up: the log doesn't show that \
                               it is signed";
-                let wait = self.wait(self.settings.look_every, reason);
-                return Ok(Next::Wait(wait.alarm(Role::Officer, action)));
+                return Ok(self.alarm(reason, Role::Officer, action));
             }
         }
         tracing::warn!(transfer = %id, "all of its transactions have expired");
@@ -282,7 +276,7 @@ impl Transfers {
         watching: &mut Watching,
     ) -> Result<Option<u32>, StepError> {
         let network = attempts.request.intent.network();
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         let tip = self.tip(network)?.height;
         if attempts.returns.is_some() || attempts.request.intent.includes_fee {
             return Ok(None);
@@ -293,9 +287,9 @@ impl Transfers {
                 continue;
             }
             let transaction = searchable(&earlier.signed, tip, watching);
-            match node.status(&transaction.signed.id, transaction.search_from).await? {
-                TransactionStatus::InMempool => return Ok(Some(*number)),
-                TransactionStatus::Unknown | TransactionStatus::InBlock(_) => {}
+            let status = node.status(&transaction.signed.id, transaction.search_from).await?;
+            if status == TransactionStatus::InMempool {
+                return Ok(Some(*number));
             }
         }
         Ok(None)

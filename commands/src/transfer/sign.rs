@@ -3,20 +3,18 @@
 //! The server sees neither keys nor key shares.
 
 use super::{
-    Memory, Transfers, active_key,
+    Memory, Transfers,
     signing_failed::{Failures, SignerFailure, signer_failure},
-    trusted_holders, wait_for_key,
+    wait_for_key,
 };
 use crate::{
-    signers::{
-        OrderError,
-        session::{SessionError, SigningSession},
-    },
+    lookup::key_and_holders,
+    signers::session::{Answer, SessionError, SigningSession},
     worker::{Next, StepError},
 };
-use strongroom_chains::{Sender, SignedTx, SigningPayload, TransferContext, check, family};
+use strongroom_chains::{Sender, SignedTx, TransferContext, check, family};
 use strongroom_domain::{
-    AddressPath, Bytes, Command, KeyId, Network, Refusal, SignerId, Timestamp, TransferId,
+    Bytes, Command, SignerId, Timestamp, TransferId,
     key::{ActiveKey, Custody, Protocol},
     protocol::{Order, Reply, Work},
     transfer::{AttemptSigned, Attempts},
@@ -28,7 +26,7 @@ pub(super) struct Signing {
     /// The attempt that `position` and `failures` are about.
     attempt: u32,
     /// A position at which the log contains the attempt.
-    position: u64,
+    pub(super) position: u64,
     /// How often in a row the attempt was not signed.
     pub(super) failures: u32,
     /// How often the attempt was authorised for other signers since the last signature.
@@ -48,10 +46,6 @@ impl Signing {
                 Self { attempt, position: head, signer_changes, silent_since, ..Self::default() };
         }
     }
-
-    pub(super) const fn position(&self) -> u64 {
-        self.position
-    }
 }
 
 /// An attempt's signed transaction, as the log stores it.
@@ -59,9 +53,13 @@ pub(super) fn signed_attempt(attempt: u32, signed: SignedTx) -> AttemptSigned {
     AttemptSigned { attempt, raw: signed.raw, transaction: signed.id }
 }
 
-/// A lost or unreadable answer proves nothing, so the signer is asked again.
-pub(super) fn order_failure(error: &OrderError) -> SignerFailure {
-    SignerFailure::Unavailable(error.to_string())
+/// Explains an answer that is not the expected one. A lost or unreadable answer proves nothing, so the signer is asked
+/// again.
+fn failure(signer: SignerId, answer: Answer) -> SignerFailure {
+    match answer {
+        Ok(reply) => signer_failure(signer, reply),
+        Err(error) => SignerFailure::Unavailable(error.to_string()),
+    }
 }
 
 /// Why there is no signed transaction.
@@ -73,21 +71,6 @@ enum SignError {
     Wrong { reason: String, culprit: Option<SignerId> },
     /// The log doesn't allow the server to ask for signatures, which is a bug or a wrong configuration.
     Failed(String),
-}
-
-/// An attempt that signers with shares of one key, or with the whole key, are asked to sign.
-struct SigningTask {
-    transfer: TransferId,
-    attempt: u32,
-    /// The signers must have read the log up to here.
-    position: u64,
-    signers: Vec<SignerId>,
-    key: ActiveKey,
-    network: Network,
-    /// Which of the wallet's addresses pays.
-    from: AddressPath,
-    unsigned: Bytes,
-    payloads: Vec<SigningPayload>,
 }
 
 impl Transfers {
@@ -105,14 +88,11 @@ impl Transfers {
         if let Some(signed) = memory.signing.signed.clone() {
             return self.record_signed(id, signed, memory).await;
         }
-        let loaded = self.bus.read(|state| {
-            let key = active_key(state, attempts.current.key)?.clone();
-            Ok::<_, Refusal>((trusted_holders(state, &key), key))
-        });
-        let (trusted, key) = match loaded {
-            Ok(loaded) => loaded,
-            Err(refusal) => return Ok(wait_for_key(&refusal)),
-        };
+        let (key, trusted) =
+            match self.bus.read(|state| key_and_holders(state, attempts.current.key)) {
+                Ok(loaded) => loaded,
+                Err(refusal) => return Ok(wait_for_key(&refusal)),
+            };
         if matches!(key.plan.protocol.custody(), Custody::Cosigners) {
             return self.sign_multisig(id, attempts, memory).await;
         }
@@ -125,10 +105,22 @@ impl Transfers {
         if !attempts.current.signers.iter().all(can_sign) {
             return self.signing_failed(id, attempts, Failures::new(), &mut memory.signing).await;
         }
-        let task = self.signing_task(attempts, key, memory.signing.position)?;
-        self.wait_until_covered(task.position, Some(attempts.current.key)).await?;
+        // Checks the attempt as signers do, so that they aren't asked for something that they would refuse.
+        let now = self.bus.now();
+        let checked = self.bus.read(|state| {
+            let context = TransferContext::of(state, id)?;
+            check(&TransferContext { attempts, ..context }, now)
+        })?;
         let signing = &mut memory.signing;
-        match task.sign(self).await {
+        self.checkpoints.cover_for(attempts.current.key, signing.position).await?;
+        let session = SigningSession {
+            work: Work::Attempt { transfer: id, attempt: attempts.current.attempt },
+            key: &key,
+            signers: &attempts.current.signers,
+            payloads: checked.sign,
+            at_least: signing.position,
+        };
+        match self.signed_transaction(attempts, &session).await {
             Ok(signed) => {
                 // Forgets their earlier failures, because of which others were preferred.
                 self.signers.signed(attempts.current.key, &attempts.current.signers);
@@ -143,19 +135,6 @@ impl Transfers {
             }
             Err(SignError::Failed(reason)) => Err(StepError::Failed(reason)),
         }
-    }
-
-    /// Waits until enough witnesses for the key have cosigned the log up to `position`, and recently. Signers sign
-    /// nothing before. They demand so many that any two checkpoints have some witnesses in common, which would have to
-    /// lie if there were two histories. `State::overlap` says how many these are for a key. Without a key 1 is enough,
-    /// which means a majority of the witnesses.
-    pub(super) async fn wait_until_covered(
-        &self,
-        position: u64,
-        key: Option<KeyId>,
-    ) -> Result<(), StepError> {
-        let common_witnesses = key.map_or(1, |key| self.bus.read(|state| state.overlap(key)));
-        Ok(self.checkpoints.wait_until_covered(position, common_witnesses).await?)
     }
 
     /// Records the signed transaction. From now on the transfer can only go forward. If the log is unavailable,
@@ -173,129 +152,79 @@ impl Transfers {
         Ok(next)
     }
 
-    fn signing_task(
+    /// Signs with the whole key, or with shares of it in several rounds. If these fail, the next step starts again with new
+    /// nonces.
+    async fn signed_transaction(
         &self,
         attempts: &Attempts,
-        key: ActiveKey,
+        session: &SigningSession<'_>,
+    ) -> Result<SignedTx, SignError> {
+        let SigningSession { key, signers, at_least, .. } = *session;
+        if let protocol @ (Protocol::Pkcs11P256 | Protocol::Pkcs11Rsa2048) = key.plan.protocol {
+            let reason = format!("no transaction is signed with a {} key", protocol.name());
+            return Err(SignError::Failed(reason));
+        }
+        if key.plan.protocol.custody() == Custody::Shares {
+            let signatures = session.run(&self.signers).await;
+            let signatures = signatures.map_err(|error| session_error(signers, error))?;
+            return assemble(attempts, key, &signatures)
+                .map_err(|reason| SignError::Wrong { reason, culprit: None });
+        }
+        let Some(signer) = signers.first().copied() else {
+            return Err(SignError::Failed("the attempt names no signer".to_owned()));
+        };
+        let signatures = self.sign_alone(attempts, signer, at_least).await;
+        let signatures =
+            signatures.map_err(|failure| SignError::Signers([(signer, failure)].into()))?;
+        let wrong = |reason: String| SignError::Wrong { reason, culprit: Some(signer) };
+        let signatures = signatures.ok_or_else(|| wrong("a signature has 64 bytes".to_owned()))?;
+        assemble(attempts, key, &signatures).map_err(wrong)
+    }
+
+    /// Asks one signer to sign the current attempt, with a whole key or as a cosigner. Returns `None` if a signature has a
+    /// wrong length.
+    pub(super) async fn sign_alone(
+        &self,
+        attempts: &Attempts,
+        signer: SignerId,
         position: u64,
-    ) -> Result<SigningTask, StepError> {
-        let intent = &attempts.request.intent;
-        let current = &attempts.current;
-        // Checks the attempt as signers do, so that they aren't asked for something that they would refuse.
-        let now = self.bus.now();
-        let checked = self.bus.read(|state| {
-            let context = TransferContext::of(state, intent.transfer)?;
-            check(&TransferContext { attempts, ..context }, now)
-        });
-        let checked = checked.map_err(|refusal| StepError::Failed(refusal.to_string()))?;
-        Ok(SigningTask {
-            transfer: intent.transfer,
-            attempt: current.attempt,
-            position,
-            signers: current.signers.clone(),
-            key,
-            network: intent.network(),
-            from: attempts.request.sender(),
-            unsigned: current.unsigned.clone(),
-            payloads: checked.sign,
-        })
+    ) -> Result<Option<Vec<[u8; 64]>>, SignerFailure> {
+        let transfer = attempts.request.intent.transfer;
+        let order = Order::SignAlone { transfer, attempt: attempts.current.attempt };
+        match self.signers.order(signer, &order, position).await {
+            Ok(Reply::Signatures { signatures }) => {
+                Ok(signatures.iter().map(Bytes::array).collect())
+            }
+            other => Err(failure(signer, other)),
+        }
     }
 }
 
-impl SigningTask {
-    async fn sign(self, transfers: &Transfers) -> Result<SignedTx, SignError> {
-        match self.key.plan.protocol {
-            Protocol::Pkcs11Secp256k1 | Protocol::Pkcs11Ed25519 | Protocol::VaultEd25519 => {
-                self.sign_alone(transfers).await
-            }
-            Protocol::FrostSecp256k1Tr | Protocol::Dkls23Secp256k1 | Protocol::FrostEd25519 => {
-                self.sign_together(transfers).await
-            }
-            Protocol::Pkcs11P256
-            | Protocol::Pkcs11Rsa2048
-            | Protocol::MultisigP2wsh
-            | Protocol::MultisigP2tr => Err(SignError::Failed(format!(
-                "no transaction is signed with a {} key",
-                self.key.plan.protocol.name()
-            ))),
+fn assemble(
+    attempts: &Attempts,
+    key: &ActiveKey,
+    signatures: &[[u8; 64]],
+) -> Result<SignedTx, String> {
+    let network = attempts.request.intent.network();
+    let sender = Sender { network, key, from: attempts.request.sender() };
+    let assembled = family(network)
+        .and_then(|family| family.assemble(sender, &attempts.current.unsigned, signatures));
+    assembled.map_err(|error| error.to_string())
+}
+
+fn session_error(signers: &[SignerId], error: SessionError) -> SignError {
+    match error {
+        SessionError::Interrupted(answers) => {
+            let failures =
+                answers.into_iter().map(|(signer, answer)| (signer, failure(signer, answer)));
+            SignError::Signers(failures.collect())
         }
-    }
-
-    async fn order(
-        &self,
-        transfers: &Transfers,
-        signer: SignerId,
-        order: Order,
-    ) -> Result<Reply, SignerFailure> {
-        transfers
-            .signers
-            .order(signer, &order, self.position)
-            .await
-            .map_err(|error| order_failure(&error))
-    }
-
-    #[expect(
-        clippy::wildcard_enum_match_arm,
-        reason = "`signer_failure` handles all other replies"
-    )]
-    async fn sign_alone(&self, transfers: &Transfers) -> Result<SignedTx, SignError> {
-        let Some(signer) = self.signers.first().copied() else {
-            return Err(SignError::Failed("the attempt names no signer".to_owned()));
-        };
-        let Self { transfer, attempt, .. } = *self;
-        let reply = self.order(transfers, signer, Order::SignAlone { transfer, attempt }).await;
-        let signatures = reply.and_then(|reply| match reply {
-            Reply::Signatures { signatures } => Ok(signatures),
-            other => Err(signer_failure(signer, other)),
-        });
-        let signatures =
-            signatures.map_err(|failure| SignError::Signers([(signer, failure)].into()))?;
-        let signatures: Option<Vec<[u8; 64]>> = signatures.iter().map(Bytes::array).collect();
-        let wrong = |reason: String| SignError::Wrong { reason, culprit: Some(signer) };
-        let signatures = signatures.ok_or_else(|| wrong("a signature has 64 bytes".to_owned()))?;
-        self.assemble(&signatures).map_err(wrong)
-    }
-
-    fn assemble(&self, signatures: &[[u8; 64]]) -> Result<SignedTx, String> {
-        let sender = Sender { network: self.network, key: &self.key, from: self.from };
-        let assembled = family(self.network)
-            .and_then(|family| family.assemble(sender, &self.unsigned, signatures));
-        assembled.map_err(|error| error.to_string())
-    }
-
-    /// Signs with shares of one key, in several rounds. If they fail, the next step starts again with new nonces.
-    async fn sign_together(&self, transfers: &Transfers) -> Result<SignedTx, SignError> {
-        let Self { transfer, attempt, .. } = *self;
-        let session = SigningSession {
-            work: Work::Attempt { transfer, attempt },
-            key: &self.key,
-            signers: &self.signers,
-            payloads: self.payloads.clone(),
-            at_least: self.position,
-        };
-        let signatures = session.run(&transfers.signers).await;
-        let signatures = signatures.map_err(|error| self.session_error(error))?;
-        let wrong = |reason| SignError::Wrong { reason, culprit: None };
-        self.assemble(&signatures).map_err(wrong)
-    }
-
-    fn session_error(&self, error: SessionError) -> SignError {
-        match error {
-            SessionError::Interrupted(answers) => {
-                let failures = answers.into_iter().map(|(signer, answer)| match answer {
-                    Ok(reply) => (signer, signer_failure(signer, reply)),
-                    Err(error) => (signer, order_failure(&error)),
-                });
-                SignError::Signers(failures.collect())
-            }
-            // One of them sent a wrong partial signature, and nothing shows which.
-            SessionError::Invalid(reason) => {
-                let suspects = self.signers.iter();
-                let failures = suspects.map(|id| (*id, SignerFailure::Suspected(reason.clone())));
-                SignError::Signers(failures.collect())
-            }
-            SessionError::Wrong { reason, culprit } => SignError::Wrong { reason, culprit },
-            SessionError::Unsignable(reason) => SignError::Failed(reason),
+        // One of them sent a wrong partial signature, and nothing shows which.
+        SessionError::Invalid(reason) => {
+            let failures = signers.iter().map(|id| (*id, SignerFailure::Suspected(reason.clone())));
+            SignError::Signers(failures.collect())
         }
+        SessionError::Wrong { reason, culprit } => SignError::Wrong { reason, culprit },
+        SessionError::Unsignable(reason) => SignError::Failed(reason),
     }
 }

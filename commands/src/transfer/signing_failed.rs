@@ -2,9 +2,10 @@
 //! transfer. An attempt names its signers, so others need a new attempt, with the same transaction. The log keeps
 //! refusals, and a signer that refused a transaction isn't asked for it again. Other failures are only in memory.
 
-use super::{Transfers, active_key, holding, sign::Signing, trusted_holders, wait_for_key};
+use super::{Transfers, sign::Signing, wait_for_key};
 use crate::{
     Request,
+    lookup::{holding, key_and_holders},
     signers::is_temporary,
     worker::{Next, StepError, Wait},
 };
@@ -35,6 +36,7 @@ pub enum SignerFailure {
 pub(super) type Failures = BTreeMap<SignerId, SignerFailure>;
 
 /// Explains a reply that is not the expected one.
+#[expect(clippy::wildcard_enum_match_arm, reason = "no other reply fits the order")]
 pub fn signer_failure(signer: SignerId, reply: Reply) -> SignerFailure {
     match reply {
         Reply::Refused(refusal) if is_temporary(refusal.rule) => {
@@ -52,20 +54,8 @@ pub fn signer_failure(signer: SignerId, reply: Reply) -> SignerFailure {
         Reply::Corrupt { reason, culprit: None } => {
             SignerFailure::Unavailable(format!("it is damaged: {reason}"))
         }
-        Reply::Status { .. }
-        | Reply::Confirmed { .. }
-        | Reply::Abstained { .. }
-        | Reply::Cosigned { .. }
-        | Reply::WitnessConflict { .. }
-        | Reply::Usable
-        | Reply::Entries { .. }
-        | Reply::Covered { .. }
-        | Reply::EpochConfirmed { .. }
-        | Reply::Spoke { .. }
         // This is a bug of a program, so it proves nothing against the key.
-        | Reply::Signatures { .. } => {
-            SignerFailure::Unavailable(format!("signer {signer} gave an unexpected answer"))
-        }
+        _ => SignerFailure::Unavailable(format!("signer {signer} gave an unexpected answer")),
     }
 }
 
@@ -191,14 +181,11 @@ impl Transfers {
             return self.signers.missing(reason, &attempts.current.signers);
         }
         let current = &attempts.current;
-        let loaded = self.bus.read(|state| {
-            let key = active_key(state, current.key)?;
-            Ok::<_, Refusal>((trusted_holders(state, key), usize::from(key.plan.threshold)))
-        });
-        let (holders, threshold) = match loaded {
+        let (key, holders) = match self.bus.read(|state| key_and_holders(state, current.key)) {
             Ok(loaded) => loaded,
             Err(refusal) => return Ok(wait_for_key(&refusal)),
         };
+        let threshold = usize::from(key.plan.threshold);
         let mut willing = holders.clone();
         willing.retain(|signer| !attempts.refused.contains(signer));
         let are_willing = current.signers.iter().all(|signer| willing.contains(signer));

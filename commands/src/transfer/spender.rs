@@ -2,7 +2,8 @@
 //! transaction's id. Signers can have signed it twice, for example if the log was restored from a backup that lacks the
 //! first signatures. Then the chain may have it under an id that isn't in the log.
 
-use super::{Transfers, holding, sign::signed_attempt, watch::Watching};
+use super::{Transfers, sign::signed_attempt, watch::Watching};
+use crate::lookup::holding;
 use crate::worker::{Next, StepError};
 use strongroom_chains::{Sender, SignedTx, TransferContext, family};
 use strongroom_domain::{
@@ -26,7 +27,7 @@ impl Transfers {
         // doesn't know.
         let single_use = self.bus.read(|state| {
             Ok::<_, Refusal>(match holding(state, wallet)?.funds.spends(id)? {
-                Spends::Coins(coins) => coins.into_iter().next().map(SingleUse::Output),
+                Spends::Utxos(coins) => coins.into_iter().next().map(SingleUse::Output),
                 Spends::Balance { .. } => TransferContext::of(state, id)?.shared()?,
                 Spends::AccountNonce(_) => None,
             })
@@ -60,14 +61,22 @@ impl Transfers {
             return Ok(None);
         }
         tracing::warn!(transfer = %id, attempt, transaction = %signed.id, "it was signed before");
-        // `RecordFound` is for an earlier attempt, or for other signatures than those in the log.
-        let command = if attempt == current && recorded.is_none() {
-            Command::RecordSigned { transfer: id, signed: signed_attempt(attempt, signed) }
-        } else {
-            let SignedTx { raw, id: transaction } = signed;
-            let found_attempt = AttemptFound { attempt, raw, transaction };
-            Command::RecordFound { transfer: id, attempt: found_attempt }
-        };
+        let command = record_found(id, attempt, attempt == current && recorded.is_none(), signed);
         self.execute(command).await.map(Some)
     }
+}
+
+/// Returns the command for an attempt that was found on the chain. `is_awaited` means that it is the current one, and
+/// that the log has no signatures of it.
+pub(super) fn record_found(
+    transfer: TransferId,
+    attempt: u32,
+    is_awaited: bool,
+    signed: SignedTx,
+) -> Command {
+    if is_awaited {
+        return Command::RecordSigned { transfer, signed: signed_attempt(attempt, signed) };
+    }
+    let SignedTx { raw, id: transaction } = signed;
+    Command::RecordFound { transfer, attempt: AttemptFound { attempt, raw, transaction } }
 }

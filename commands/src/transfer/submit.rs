@@ -1,8 +1,9 @@
 //! Submits the signed transaction until a node has it, or another transaction has spent what it needs. There is no way
 //! back once a transaction is signed.
 
-use super::{Transfers, destination::address_at, holding, watch::Watching};
-use crate::worker::{Next, StepError, Wait};
+use super::{Transfers, destination::address_at, watch::Watching};
+use crate::lookup::{confirmations, holding};
+use crate::worker::{Next, StepError};
 use strongroom_chains::SignedTx;
 use strongroom_domain::{
     Command, TransferId,
@@ -32,7 +33,7 @@ impl Transfers {
         let Some(signed) = &attempts.signed else {
             return Err(StepError::Failed("the log has no signed transaction".to_owned()));
         };
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         let tip = self.tip(network)?;
         let transaction = searchable(signed, tip.height, watching);
         let Some(rejection) = submit(node, &transaction).await? else {
@@ -76,27 +77,25 @@ impl Transfers {
         // A node that has lost blocks rejects what spends their outputs, and the job `blocks` may not have noticed
         // that yet. Nobody must be advised to abandon such a payment.
         let network = attempts.request.intent.network();
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         let seen_height = self.tip(network)?.height;
         if node.tip().await?.height < seen_height {
             let reason = format!("the node of {network} is behind: it lacks block {seen_height}");
             return Err(StepError::Unavailable(reason));
         }
         if rejection.reason == RejectionReason::Superseded
-            && let Some(wait) = self.excluded_by_others(id, attempts).await?
+            && let Some(alarm) = self.excluded_by_others(id, attempts).await?
         {
-            return Ok(Next::Wait(wait));
+            return Ok(alarm);
         }
         if rejection.reason == RejectionReason::Undeliverable {
             let action = "open a channel, or wait: if nothing helps, the transfer ends by itself";
-            let wait = self.wait(self.settings.look_every, rejection.message.clone());
-            return Ok(Next::Wait(wait.alarm(Role::Initiator, action)));
+            return Ok(self.alarm(rejection.message.clone(), Role::Initiator, action));
         }
         let reason = format!("stuck: {:?}: {}", rejection.reason, rejection.message);
         let action = "find out why the node rejects the transaction, or propose to abandon the \
                       transfer; if others have spent its UTXOs, name their transaction";
-        let wait = self.wait(self.settings.look_every, reason);
-        Ok(Next::Wait(wait.alarm(Role::Initiator, action)))
+        Ok(self.alarm(reason, Role::Initiator, action))
     }
 
     /// Returns an alarm if a final transaction that the log doesn't know has used what the transfer spends. Only a
@@ -105,16 +104,14 @@ impl Transfers {
         &self,
         id: TransferId,
         attempts: &Attempts,
-    ) -> Result<Option<Wait>, StepError> {
+    ) -> Result<Option<Next>, StepError> {
         let wallet = attempts.request.intent.wallet;
         let network = attempts.request.intent.network();
-        let (node, _) = self.node(network)?;
+        let node = self.node(network)?;
         let loaded = self.bus.read(|state| {
             let spends = holding(state, wallet).ok()?.funds.spends(id).ok()?;
             let from = address_at(state, wallet, attempts.request.sender()).ok()?;
-            let policy = &state.charter.in_force().ok()?.policy;
-            let required = policy.confirmations.get(&network).copied()?;
-            Some((from, required, spends))
+            Some((from, confirmations(state, network)?, spends))
         });
         let Some((from, required, spends)) = loaded else { return Ok(None) };
         // The highest block that has the required confirmations.
@@ -132,7 +129,7 @@ impl Transfers {
         );
         let action = "find out who else has the wallet's key; look that transaction up with a node \
                       of your own, and propose to abandon the transfer with its id";
-        Ok(Some(self.wait(self.settings.look_every, reason).alarm(Role::Officer, action)))
+        Ok(Some(self.alarm(reason, Role::Officer, action)))
     }
 }
 
@@ -154,20 +151,12 @@ pub(super) async fn submit(
         Submission::Accepted | Submission::AlreadyKnown => return Ok(None),
         Submission::Rejected(rejection) => rejection,
     };
-    let may_be_in_block = match rejection.reason {
-        RejectionReason::Superseded | RejectionReason::Conflicting => true,
-        RejectionReason::FeeTooLow
-        | RejectionReason::Expired
-        | RejectionReason::InsufficientFunds
-        | RejectionReason::Undeliverable
-        | RejectionReason::Invalid => false,
-    };
     // Its inputs or its nonce may be used because it is in a block itself.
-    if may_be_in_block {
-        match node.status(&signed.id, *search_from).await? {
-            TransactionStatus::InBlock(_) | TransactionStatus::InMempool => return Ok(None),
-            TransactionStatus::Unknown => {}
-        }
+    let may_be_in_block =
+        matches!(rejection.reason, RejectionReason::Superseded | RejectionReason::Conflicting);
+    if may_be_in_block && node.status(&signed.id, *search_from).await? != TransactionStatus::Unknown
+    {
+        return Ok(None);
     }
     Ok(Some(rejection))
 }

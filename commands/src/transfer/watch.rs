@@ -6,6 +6,7 @@ use super::{
     Transfers,
     submit::{Transaction, searchable, submit},
 };
+use crate::chain_nodes::no_node;
 use crate::worker::{Next, StepError, Wait};
 use std::{collections::BTreeMap, time::Duration};
 use strongroom_chains::{Context, family};
@@ -20,6 +21,9 @@ use strongroom_node_clients::{
     ChainNode, Inclusion, Rejection, RejectionReason, TransactionStatus,
 };
 use tokio::time::Instant;
+
+/// A transaction that waits for this many blocks is replaced, even before [`super::Settings::stuck_after`] is over.
+const STUCK_AFTER_BLOCKS: u64 = 3;
 
 /// How many transactions are looked up at the same time at a network's node.
 pub(super) const MAX_LOOKUPS: usize = 16;
@@ -113,23 +117,18 @@ fn remember_rejection(
 ) -> Option<RememberedRejection> {
     let last =
         last.filter(|last| last.fee_cap == fee_cap && last.time.elapsed() < REJECTION_LIFETIME);
-    match rejection.reason {
-        RejectionReason::FeeTooLow
-        | RejectionReason::InsufficientFunds
-        | RejectionReason::Invalid => {
-            let is_repeated = last.is_some_and(|last| {
-                let is_same = last.rejection.reason == rejection.reason;
-                is_same && (last.is_repeated || last.attempt < attempt)
-            });
-            let rejection = rejection.clone();
-            let time = Instant::now();
-            Some(RememberedRejection { attempt, fee_cap, rejection, is_repeated, time })
-        }
-        RejectionReason::Expired
-        | RejectionReason::Superseded
-        | RejectionReason::Conflicting
-        | RejectionReason::Undeliverable => last,
+    if !matches!(
+        rejection.reason,
+        RejectionReason::FeeTooLow | RejectionReason::InsufficientFunds | RejectionReason::Invalid
+    ) {
+        return last;
     }
+    let is_repeated = last.is_some_and(|last| {
+        let is_same = last.rejection.reason == rejection.reason;
+        is_same && (last.is_repeated || last.attempt < attempt)
+    });
+    let rejection = rejection.clone();
+    Some(RememberedRejection { attempt, fee_cap, rejection, is_repeated, time: Instant::now() })
 }
 
 /// What the chain says about the transfer's signed attempts.
@@ -212,7 +211,8 @@ impl Transfers {
             return Ok(OnChain::NotSubmitted);
         }
         let network = attempts.request.intent.network();
-        let (node, lookups) = self.node(network)?;
+        let node = self.node(network)?;
+        let lookups = self.lookups.get(&network).ok_or_else(|| no_node(network))?;
         let tip = self.tip(network)?;
         // One is in a block, and can't be final yet.
         if tip.height < watching.next_look_height {
@@ -250,7 +250,7 @@ impl Transfers {
     pub(super) fn is_stuck(&self, tip: u64, watching: &Watching) -> bool {
         watching.wait_start.as_ref().is_some_and(|wait_start| {
             wait_start.time.elapsed() >= self.settings.stuck_after
-                || tip.saturating_sub(wait_start.height) >= self.settings.stuck_after_blocks
+                || tip.saturating_sub(wait_start.height) >= STUCK_AFTER_BLOCKS
         })
     }
 }

@@ -18,7 +18,8 @@ use strongroom_domain::{
     AccountId, Actor, Bytes, ClientId, Command, LogId, Network, PersonId, SignerId, Timestamp,
 };
 use strongroom_ledger::{KeyName, LogKeys, LogVerifier, TreeHead};
-use strongroom_store::{AppendLog, MemoryLog};
+use strongroom_store::AppendLog;
+use strongroom_test_log::MemoryLog;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -156,7 +157,7 @@ impl World {
     }
 
     async fn run(&self, bus: &Bus, command: Command) -> u64 {
-        let outcome = bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+        let outcome = bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
         outcome.position.unwrap()
     }
 

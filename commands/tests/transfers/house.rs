@@ -1,5 +1,5 @@
 //! An institution on a log in memory, founded by real commands. Its people have real keys. The test
-//! provides the signers. `Actor::Saga` runs all commands, because nobody signs in here.
+//! provides the signers. `Actor::Worker` runs all commands, because nobody signs in here.
 
 use crate::founding::{self, evidence, label, public};
 use ed25519_dalek::SigningKey;
@@ -91,7 +91,7 @@ impl House {
     }
 
     pub(crate) async fn attempt(&self, command: Command) -> Result<Outcome, CommandError> {
-        self.bus.execute(Request::new(command, Actor::Saga)).await
+        self.bus.execute(Request::new(command, Actor::Worker)).await
     }
 
     pub(crate) async fn run(&self, command: Command) -> Outcome {
@@ -239,7 +239,7 @@ fn policy(payees: &BTreeMap<Network, Address>) -> Policy {
         confirmations: payees.keys().map(|network| (*network, 1)).collect(),
         prices: Some(PriceSource {
             key: public(&price_source()),
-            reference: label("usd"),
+            currency: label("usd"),
             max_age_s: 3_600,
         }),
         ..founding::policy(payees.keys().map(|network| (network.native_asset(), u128::MAX)))

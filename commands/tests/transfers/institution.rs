@@ -17,7 +17,7 @@ use strongroom_domain::{
     Address, Bytes, Command, FundsModel, KeyId, Network, SignatureKind, SignerId, statement,
 };
 use strongroom_signer_connection::TlsKey;
-use strongroom_store::MemoryLog;
+use strongroom_test_log::MemoryLog;
 use uuid::Uuid;
 
 /// The generator of secp256k1 and its double. Everybody knows their private keys.

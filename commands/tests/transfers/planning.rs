@@ -277,7 +277,7 @@ async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
         family(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
     };
     for outpoint in payer.funds.coins().unwrap().free.keys() {
-        let Spends::Coins(spent) = with(&outpoint.txid).unwrap().1 else { panic!() };
+        let Spends::Utxos(spent) = with(&outpoint.txid).unwrap().1 else { panic!() };
         assert!(spent.contains(outpoint), "{spent:?}");
     }
     let error = with(&"00".repeat(32)).unwrap_err();

@@ -78,11 +78,12 @@ fn only_a_named_culprit_counts_as_proof_of_cheating() {
             signed_head: None,
             now: Timestamp::default(),
             version: String::new(),
+            edition: 1,
             free_bytes: None,
             report: None,
         },
         Reply::Confirmed { confirmed },
-        Reply::Spoke { message: Bytes::default(), private_messages: Vec::new() },
+        Reply::Stepped { message: Bytes::default(), private_messages: Vec::new() },
         Reply::Signatures { signatures: Vec::new() },
     ] {
         let failure = signer_failure(A, reply);

@@ -24,7 +24,7 @@ use crate::{
     ServerConfigFile,
     card::write_public,
     config_file::read_unless_link,
-    ledger::{LOST_ANSWERS, Progress},
+    ledger::{LOST_ANSWERS, progress},
 };
 
 /// The name of the configuration in a backup.
@@ -70,8 +70,7 @@ impl BackUpServer {
             // Its lock also keeps a second backup out of the folder until this one is finished.
             let target = LogLocation::Sqlite(backup.log()).open(&Options::default()).await?;
             let before = target.head().position.get();
-            let progress = Progress::new("backed up");
-            let head = catch_up(source.as_mut(), target.as_ref(), |at| progress.show(at)).await;
+            let head = catch_up(source.as_mut(), target.as_ref(), progress("backed up")).await;
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
             let state = configured_state(&config, &sealer).await?;
             backup_state(&backup, &sealer).await?.mirror(&state).await?;
@@ -125,8 +124,7 @@ impl RestoreServer {
             add_missing_files(&files, &config.data)?;
             let (tls, _) = DataDirectory::open(&config.data)?.keys_with_sealer(&sealer)?;
             let before = log.head().position.get();
-            let progress = Progress::new("recovered");
-            recovery::recover(&config, Arc::clone(&log), &tls, |at| progress.show(at)).await?;
+            recovery::recover(&config, Arc::clone(&log), &tls, progress("recovered")).await?;
             Ok(json!({
                 "restored": restored,
                 "recovered": log.head().position.get().saturating_sub(before),
@@ -159,8 +157,7 @@ async fn restore_log(backup: &DataDirectory, log: &dyn AppendLog) -> Result<u64>
     // The backup is read completely first, because a log never gives an entry back.
     check(source.as_mut()).await?;
     let before = log.head().position.get();
-    let progress = Progress::new("restored");
-    match catch_up(source.as_mut(), log, |position| progress.show(position)).await {
+    match catch_up(source.as_mut(), log, progress("restored")).await {
         Ok(head) => Ok(head.position.get().saturating_sub(before)),
         Err(CopyError::Behind { .. }) => Ok(0),
         Err(error) => Err(error.into()),

@@ -67,15 +67,8 @@ pub(crate) struct ApproverNew {
     config: UserConfigFile,
 }
 
-impl ApproverCommand {
-    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let Self::New(new) = self;
-        new.run(say)
-    }
-}
-
 impl ApproverNew {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let name = &self.name;
         if !name.is_id() {
             bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9 and -");

@@ -2,7 +2,6 @@
 
 use std::{
     fmt::Write as _,
-    fs,
     io::stdin,
     path::{Path, PathBuf},
     sync::Arc,
@@ -35,10 +34,11 @@ use crate::{
     card::{approver_digits, write_public},
     charter_spec::{CharterSpec, LogKeys},
     log,
+    policy::read_text,
 };
 
 #[derive(Subcommand)]
-pub enum CharterCommand {
+pub(crate) enum CharterCommand {
     /// Check charter.toml and its policy, and write the draft that approvers sign. Prints the ids of people and signers.
     Draft(Draft),
     /// Print the text that each approver signs, and the digits of all cards.
@@ -53,39 +53,39 @@ pub enum CharterCommand {
 }
 
 #[derive(Args)]
-pub struct Draft {
+pub(crate) struct Draft {
     /// Where to write the draft.
     #[arg(long, default_value = "draft.json")]
-    pub out: PathBuf,
+    out: PathBuf,
     // `charter.toml` is beside it.
     #[command(flatten)]
-    pub config: ServerConfigFile,
+    config: ServerConfigFile,
 }
 
 #[derive(Args)]
-pub struct Sign {
+pub(crate) struct Sign {
     /// The draft.
-    pub draft: PathBuf,
+    draft: PathBuf,
     /// Where to write the signature. Default: NAME.signature.
     #[arg(long)]
-    pub out: Option<PathBuf>,
+    out: Option<PathBuf>,
     /// Don't ask for confirmation. Only for scripts: read the charter before you sign.
     #[arg(long)]
-    pub yes: bool,
+    yes: bool,
     #[command(flatten)]
-    pub config: UserConfigFile,
+    config: UserConfigFile,
 }
 
 #[derive(Args)]
-pub struct FoundInstitution {
+pub(crate) struct FoundInstitution {
     /// The signature files of all approvers.
     #[arg(required = true)]
-    pub signatures: Vec<PathBuf>,
+    signatures: Vec<PathBuf>,
     /// The draft.
     #[arg(long, default_value = "draft.json")]
-    pub draft: PathBuf,
+    draft: PathBuf,
     #[command(flatten)]
-    pub config: ServerConfigFile,
+    config: ServerConfigFile,
 }
 
 /// The file `draft.json`.
@@ -116,7 +116,7 @@ struct SignedTokenHash {
 }
 
 impl CharterCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Draft(draft) => draft.run(say),
             Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
@@ -147,19 +147,13 @@ impl DraftFile {
 }
 
 impl Draft {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         // Root keeps its rights here, because it writes nothing into the data directory, and the cards may be its own.
         let config = Config::read(&self.config.config)?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
-        let parse_key = |hex: &str| -> Result<Bytes> {
-            hex.parse().map_err(|error| cant_read(&config.data.join("server.json"), error))
-        };
-        let log_keys = LogKeys {
-            ed25519: parse_key(&identity.log_key)?,
-            ml_dsa_44: parse_key(&identity.log_key_ml_dsa_44)?,
-        };
+        let log_keys = LogKeys { ed25519: identity.log_key, ml_dsa_44: identity.log_key_ml_dsa_44 };
         let path = self.config.config.with_file_name("charter.toml");
-        let specification = fs::read_to_string(&path).map_err(|error| cant_read(&path, error))?;
+        let specification = read_text(&path)?;
         let folder = path.parent().unwrap_or(Path::new("."));
         let drafted = CharterSpec::parse(&specification)?.draft(folder, log_keys)?;
         let file = DraftFile { charter: drafted.charter, names: drafted.card_names };
@@ -174,7 +168,7 @@ impl Draft {
 }
 
 impl Sign {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let draft: DraftFile = read_json(&self.draft)?;
         let config = self.config.read()?;
         let person = config.person_id()?;
@@ -255,14 +249,12 @@ impl FoundInstitution {
         let config = self.config.read()?;
         let identity = DataDirectory::open(&config.data)?.identity()?;
         // A log can't be founded twice, and this server couldn't sign its checkpoints.
-        if draft.charter.log_key.to_string() != identity.log_key {
+        if draft.charter.log_key != identity.log_key {
             bail!("the draft has another server's keys: run `strongroom charter draft` here");
         }
-        let server = identity.tls_public_key.parse();
-        let server = server.map_err(|error| cant_read(&config.data.join("server.json"), error))?;
         let genesis = wait_for(create_log(&config, &draft, &signatures))?;
         // Last, because systemd starts the server when this file appears.
-        let pin = LogPin { genesis, server }.to_string();
+        let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
         write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), Existing::Replace)?;
         say.json(&json!({ "genesis": genesis, "pin": pin }))
     }

@@ -6,30 +6,24 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rand::{RngCore as _, rngs::OsRng};
+use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::names::Names;
-use strongroom_client::{
-    approval_key::{ApprovalKey, ApprovalKeyError},
-    read_json,
-};
+use strongroom_client::{approval_key::ApprovalKey, read_json};
 use strongroom_domain::{
-    Bytes, Digest, LogId, PersonId, Refusal, SignerId,
+    Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,
     charter::{CharterText, Enrolment, Governance, Link, OutsideWitness, Person, Role, Witnessing},
-    policy::{Label, Policy},
+    policy::Label,
     signer::Running,
 };
 
-use crate::{
-    card::Card,
-    policy_file::{self, PolicyFileError},
-};
+use crate::{card::Card, policy::read_policy, policy_file};
 
 /// `charter.toml`.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct CharterSpec {
+pub(crate) struct CharterSpec {
     name: Label,
     log: Option<LogId>,
     people: Vec<PersonSpec>,
@@ -88,7 +82,7 @@ struct PersonSpec {
 
 impl PersonSpec {
     /// Reads the person's key files, too. Their paths begin at `base`.
-    fn read(mut self, base: &Path) -> Result<Person, SpecError> {
+    fn read(mut self, base: &Path) -> Result<Person> {
         if let Some(path) = self.card.take() {
             self.add_card(&base.join(path))?;
         }
@@ -108,14 +102,13 @@ impl PersonSpec {
         })
     }
 
-    fn add_card(&mut self, path: &Path) -> Result<(), SpecError> {
-        let refuse = |reason: String| SpecError::Card { name: self.name.clone(), reason };
-        let card = read_json(path).map_err(|error| refuse(error.to_string()))?;
-        let Card::Approver { approver } = card else {
-            return Err(refuse("it is a signer's".to_owned()));
+    fn add_card(&mut self, path: &Path) -> Result<()> {
+        let name = &self.name;
+        let Card::Approver { approver } = read_json(path)? else {
+            bail!("can't use the card of {name}: it is a signer's");
         };
         if self.id.is_some() || self.invitation.is_some() {
-            return Err(refuse("it has `id` and `invitation`, so leave these out".to_owned()));
+            bail!("can't use the card of {name}: it has `id` and `invitation`, so leave these out");
         }
         self.id = Some(approver.id);
         self.invitation = Some(approver.invitation_sha256);
@@ -146,58 +139,39 @@ impl From<KeySpec> for EnrolledKey {
 #[serde(deny_unknown_fields)]
 pub(crate) struct EnrolmentFile {
     pub(crate) signer: SignerId,
-    name: String,
+    name: Label,
     identity_key: Bytes,
     sealing_key: Bytes,
     running: Option<Running>,
     witness_key: Option<Bytes>,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum SpecError {
-    #[error("the charter's specification can't be read: {0}")]
-    Toml(#[from] toml::de::Error),
-    #[error("two people are called `{0}`: give them different names")]
-    DuplicateName(String),
-    #[error("can't read the signer's enrolment {}: {reason}", path.display())]
-    Enrolment { path: PathBuf, reason: String },
-    #[error("can't use the card of {name}: {reason}")]
-    Card { name: String, reason: String },
-    #[error(transparent)]
-    Key(#[from] ApprovalKeyError),
-    #[error(transparent)]
-    Policy(#[from] PolicyFileError),
-    #[error("can't read the policy {}: {reason}", path.display())]
-    PolicyText { path: PathBuf, reason: String },
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-}
-
 /// The log's public keys.
-pub struct LogKeys {
-    pub ed25519: Bytes,
-    pub ml_dsa_44: Bytes,
+pub(crate) struct LogKeys {
+    pub(crate) ed25519: Bytes,
+    pub(crate) ml_dsa_44: Bytes,
 }
 
 /// The text that founders sign, and the ids in it.
-pub struct CharterDraft {
-    pub charter: CharterText,
+pub(crate) struct CharterDraft {
+    pub(crate) charter: CharterText,
     /// Each person's id, by the name in the specification.
-    pub people: BTreeMap<String, PersonId>,
+    pub(crate) people: BTreeMap<String, PersonId>,
     /// Each signer's id, by the name in its enrolment.
-    pub signers: BTreeMap<String, SignerId>,
+    pub(crate) signers: BTreeMap<Label, SignerId>,
     /// The names of people with a card, which pages show.
-    pub card_names: Names,
+    pub(crate) card_names: Names,
 }
 
 impl CharterSpec {
-    pub fn parse(text: &str) -> Result<Self, SpecError> {
-        Ok(toml::from_str(text)?)
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        toml::from_str(text)
+            .map_err(|error| anyhow!("the charter's specification can't be read: {error}"))
     }
 
     /// Gives ids to people who have none, and reads all files that the specification names. Relative
     /// paths begin at `base`.
-    pub fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft, SpecError> {
+    pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft> {
         let mut person_ids = BTreeMap::new();
         let mut people = Vec::new();
         let mut card_names = Names::new();
@@ -208,16 +182,24 @@ impl CharterSpec {
             if has_card && let Ok(label) = Label::try_from(name.clone()) {
                 card_names.insert(person.id, label);
             }
-            if person_ids.insert(name.clone(), person.id).is_some() {
-                return Err(SpecError::DuplicateName(name));
-            }
+            let is_new = person_ids.insert(name.clone(), person.id).is_none();
+            ensure!(is_new, "two people are called `{name}`: give them different names");
             people.push(person);
         }
-        let (signers, signer_ids) = read_enrolments(&self.signers, base)?;
+        let signers = self.signers.iter().map(|path| read_enrolment(&base.join(path)));
+        let signers: Vec<_> = signers.collect::<Result<_>>()?;
+        let signer_ids =
+            signers.iter().filter_map(|signer| Some((signer.label.clone()?, signer.id))).collect();
+        // The file has no version. The first policy of a log is version 1.
+        let policy = match self.policy {
+            PolicySource::Inline(table) => policy_file::read(&toml::to_string(&table)?, 1)?,
+            PolicySource::File(path) => read_policy(&base.join(path), 1)?,
+        };
         let log = self.log.unwrap_or_else(|| LogId(uuid::Uuid::now_v7()));
         let WitnessingSpec { max_age_s, outside } = self.witnessing;
         let witnessing = Witnessing { max_age_s: max_age_s.unwrap_or(DEFAULT_MAX_AGE_S), outside };
         let charter = CharterText {
+            edition: strongroom_domain::charter::NEWEST_EDITION,
             log,
             name: self.name,
             log_key: log_keys.ed25519,
@@ -226,69 +208,32 @@ impl CharterSpec {
             signers,
             witnessing,
             governance: self.governance,
-            policy: self.policy.read(base)?,
+            policy,
         };
         charter.check()?;
         Ok(CharterDraft { charter, people: person_ids, signers: signer_ids, card_names })
     }
 }
 
-/// Returns the signers' enrolments, and their ids by name.
-fn read_enrolments(
-    paths: &[PathBuf],
-    base: &Path,
-) -> Result<(Vec<Enrolment>, BTreeMap<String, SignerId>), SpecError> {
-    let mut ids = BTreeMap::new();
-    let mut signers = Vec::new();
-    for path in paths {
-        let file = read_enrolment_file(&base.join(path))?;
-        let refuse = |reason: String| SpecError::Enrolment { path: path.clone(), reason };
-        let label = Label::try_from(file.name.clone());
-        let label = label.map_err(|error| refuse(error.to_string()))?;
-        ids.insert(file.name, file.signer);
-        signers.push(Enrolment {
-            id: file.signer,
-            identity_key: file.identity_key,
-            sealing_key: file.sealing_key,
-            link: Link::new(file.witness_key),
-            label: Some(label),
-            running: file.running,
-        });
-    }
-    Ok((signers, ids))
-}
-
-impl PolicySource {
-    fn read(self, base: &Path) -> Result<Policy, SpecError> {
-        let text = match self {
-            Self::Inline(table) => toml::to_string(&table).map_err(PolicyFileError::Write)?,
-            Self::File(path) => {
-                let path = base.join(path);
-                std::fs::read_to_string(&path).map_err(|error| {
-                    let reason = error.to_string();
-                    SpecError::PolicyText { path: path.clone(), reason }
-                })?
-            }
-        };
-        // The file has no version. The first policy of a log is version 1.
-        Ok(policy_file::read(&text, 1)?)
-    }
+/// Reads a signer's card, or its `enrolment.json`.
+fn read_enrolment(path: &Path) -> Result<Enrolment> {
+    let file = match read_json(path) {
+        Ok(Card::Signer { signer, .. }) => signer,
+        Ok(Card::Approver { .. }) | Err(_) => read_json(path)?,
+    };
+    Ok(Enrolment {
+        id: file.signer,
+        identity_key: file.identity_key,
+        sealing_key: file.sealing_key,
+        link: Link::new(file.witness_key),
+        label: Some(file.name),
+        running: file.running,
+    })
 }
 
 /// Random (UUIDv4), so that the id says nothing about the person.
 pub(crate) fn random_person() -> PersonId {
-    let mut bytes = [0; 16];
-    OsRng.fill_bytes(&mut bytes);
-    PersonId(uuid::Builder::from_random_bytes(bytes).into_uuid())
-}
-
-fn read_enrolment_file(path: &Path) -> Result<EnrolmentFile, SpecError> {
-    let refuse = |reason: String| SpecError::Enrolment { path: path.to_owned(), reason };
-    let bytes = std::fs::read(path).map_err(|error| refuse(error.to_string()))?;
-    if let Ok(Card::Signer { signer, .. }) = serde_json::from_slice(&bytes) {
-        return Ok(signer);
-    }
-    serde_json::from_slice(&bytes).map_err(|error| refuse(error.to_string()))
+    PersonId(uuid::Builder::from_random_bytes(rand::random()).into_uuid())
 }
 
 #[cfg(test)]
@@ -298,7 +243,7 @@ mod tests {
     use std::path::Path;
 
     use ed25519_dalek::SigningKey;
-    use strongroom_domain::{Rule, charter::ML_DSA_44_KEY_BYTES};
+    use strongroom_domain::{Refusal, Rule, charter::ML_DSA_44_KEY_BYTES};
 
     use super::*;
 
@@ -355,7 +300,7 @@ mod tests {
                      keys = [{ approvals = 2, group = \"treasury\" }]\n\
                      release = [{ approvals = 2, group = \"treasury\" }]\n";
 
-    fn draft(text: &str) -> Result<CharterDraft, SpecError> {
+    fn draft(text: &str) -> Result<CharterDraft> {
         CharterSpec::parse(text)?.draft(Path::new("/nowhere"), log_keys())
     }
 
@@ -377,11 +322,11 @@ mod tests {
     #[test]
     fn quorums_that_nobody_could_reach_are_refused() {
         let strangers = GOVERNANCE.replace("treasury", "nobody");
-        let Err(SpecError::Refused(refusal)) = draft(&specification(&strangers)) else {
-            panic!("drafted")
+        let refusal = |governance: &str| {
+            draft(&specification(governance)).err().unwrap().downcast::<Refusal>().unwrap()
         };
-        assert_eq!(refusal.rule, Rule::QuorumUnmeetable);
+        assert_eq!(refusal(&strangers).rule, Rule::QuorumUnmeetable);
         let weak = GOVERNANCE.replacen("approvals = 2", "approvals = 1", 1);
-        assert!(matches!(draft(&specification(&weak)), Err(SpecError::Refused(_))));
+        assert!(draft(&specification(&weak)).is_err_and(|error| error.is::<Refusal>()));
     }
 }

@@ -6,6 +6,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use strongroom_api::config::{Config, NodeConfig};
 use strongroom_client::{Say, direct_client, wait_for};
+use strongroom_secrets::free_disk_bytes;
 use strongroom_server::{check_configuration, data_directory::DataDirectory};
 use tokio::{
     net::TcpStream,
@@ -123,6 +124,9 @@ async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<(
     let is_slow =
         node.birth_height == 0 && height.as_ref().is_ok_and(|height| *height > MAX_NEEDLESS_BLOCKS);
     list.require(&subject, height.map(|height| format!("at height {height}")))?;
+    if let Some(warning) = node.network.preview_warning() {
+        list.advise(&subject, Err(anyhow!(warning)))?;
+    }
     if is_slow {
         let reason =
             anyhow!("set `birth_height` before the first wallet, or all blocks are searched");
@@ -204,8 +208,8 @@ fn clock() -> Result<String> {
 }
 
 fn free_space(data: &Path) -> Result<String> {
-    let disk = rustix::fs::statvfs(data)?;
-    let bytes = disk.f_bavail.saturating_mul(disk.f_frsize);
+    let bytes =
+        free_disk_bytes(data).with_context(|| format!("can't measure {}", data.display()))?;
     let detail = format!("{} MiB are free in {}", bytes >> 20, data.display());
     ensure!(bytes >= MIN_FREE_BYTES, "only {detail}");
     Ok(detail)

@@ -20,16 +20,16 @@ use strongroom_secrets::act_as_owner_of;
 
 // The option of each command that works on a server's files.
 #[derive(Args)]
-pub struct ServerConfigFile {
+pub(crate) struct ServerConfigFile {
     /// The server's configuration.
     #[arg(long, value_name = "FILE", default_value = "/etc/strongroom/strongroom.toml")]
-    pub config: PathBuf,
+    pub(crate) config: PathBuf,
 }
 
 impl ServerConfigFile {
     /// If the process is root's, it belongs to the owner of the data directory afterwards. Call it before a runtime
     /// starts, because only a process with one thread can change its user.
-    pub fn read(&self) -> Result<Config> {
+    pub(crate) fn read(&self) -> Result<Config> {
         let config = Config::read(&self.config)?;
         act_as_owner_of(&config.data)?;
         Ok(config)

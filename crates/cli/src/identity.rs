@@ -7,8 +7,8 @@ use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
 use strongroom_api::config::Config;
-use strongroom_client::{Say, UserConfigFile, read_json, wait_for};
-use strongroom_domain::{Bytes, Digest, charter::PeopleChange, proposal::Subject};
+use strongroom_client::{Say, UserConfigFile, read_json};
+use strongroom_domain::{Digest, charter::PeopleChange, proposal::Subject};
 use strongroom_secrets::{KeySource, Reseal, read_new_passphrase, read_secret};
 use strongroom_server::data_directory::{DataDirectory, Identity};
 
@@ -41,7 +41,7 @@ impl IdentityCommand {
     pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Renew(server) => renew(&server.read()?, say),
-            Self::Propose { file, user } => propose(&read_json(file)?, user, say),
+            Self::Propose { file, user } => propose(read_json(file)?, user, say),
             Self::Reseal { to, server } => reseal(&server.read()?, to, say),
         }
     }
@@ -51,21 +51,19 @@ impl IdentityCommand {
 fn renew(config: &Config, say: &mut Say<'_>) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     let identity = DataDirectory::open(&config.data)?.renew(&passphrase)?;
-    let ml_dsa_44: Bytes = identity.log_key_ml_dsa_44.parse()?;
     say.json(&json!({
         "log_key": identity.log_key,
-        "log_key_ml_dsa_44_sha256": Digest::of(ml_dsa_44.as_slice()),
+        "log_key_ml_dsa_44_sha256": Digest::of(identity.log_key_ml_dsa_44.as_slice()),
         "tls_public_key": identity.tls_public_key,
     }))
 }
 
-fn propose(identity: &Identity, user: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+fn propose(identity: Identity, user: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
     let subject = Subject::People(PeopleChange::ChangeLogKeys {
-        log_key: identity.log_key.parse()?,
-        log_key_ml_dsa_44: identity.log_key_ml_dsa_44.parse()?,
+        log_key: identity.log_key,
+        log_key_ml_dsa_44: identity.log_key_ml_dsa_44,
     });
-    let server_client = user.read()?.connect()?;
-    say.json(&wait_for(server_client.post("/proposals", &json!({ "subject": subject })))?)
+    say.json(&user.propose(&json!(subject))?)
 }
 
 /// After a crash here, the same command finishes the change.

@@ -1,29 +1,24 @@
 //! `strongroom ledger`: copies, exports and recovers a log. It never changes an entry.
 
-use std::{
-    fs::File,
-    io::{BufWriter, IsTerminal as _},
-    path::PathBuf,
-    sync::Arc,
-};
+use std::{io::BufWriter, path::PathBuf, sync::Arc};
 
 use anyhow::Result;
 use clap::{Args, Subcommand};
-use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
+use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use strongroom_client::{Say, wait_for};
 use strongroom_ledger::export::Writer;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_server::{data_directory::DataDirectory, log_backend, recovery};
 use strongroom_store::{
-    ExportFile, LogLocation, PAGE_LIMIT, Position, RawLog,
+    ExportFile, LogLocation, Position,
     copy::{check, copy},
 };
 
 use crate::{ServerConfigFile, config_file::OutputFile, log, resumption::ResumptionCommand};
 
 #[derive(Subcommand)]
-pub enum LedgerCommand {
+pub(crate) enum LedgerCommand {
     /// Copy a log to another backend, and verify the copy. Continues a copy that was interrupted.
     Copy(CopyLog),
     /// Write the server's log to a file for `strongroom-replay`. The server can run meanwhile.
@@ -37,7 +32,7 @@ pub enum LedgerCommand {
 }
 
 impl LedgerCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Copy(copy) => copy.run(say),
             Self::Export(export) => export.run(say),
@@ -47,35 +42,17 @@ impl LedgerCommand {
     }
 }
 
-/// A counter of entries in the terminal, which disappears when it is dropped.
-pub(super) struct Progress(ProgressBar);
-
-impl Progress {
-    /// Shows progress on standard error, if that is a terminal.
-    pub(super) fn new(action: &'static str) -> Self {
-        let bar = ProgressBar::new_spinner().with_message(action);
-        if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {pos} ({per_sec})") {
-            bar.set_style(style);
-        }
-        if !std::io::stderr().is_terminal() {
-            bar.set_draw_target(ProgressDrawTarget::hidden());
-        }
-        Self(bar)
+/// Shows a counter of entries if standard error is a terminal. It disappears when the returned function is dropped.
+pub(super) fn progress(action: &'static str) -> impl Fn(Position) {
+    let bar = ProgressBar::new_spinner().with_message(action);
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {pos} ({per_sec})") {
+        bar.set_style(style);
     }
-
-    pub(super) fn show(&self, position: Position) {
-        self.0.set_position(position.get());
-    }
-}
-
-impl Drop for Progress {
-    fn drop(&mut self) {
-        self.0.finish_and_clear();
-    }
+    move |position| bar.set_position(position.get())
 }
 
 #[derive(Args)]
-pub struct CopyLog {
+pub(crate) struct CopyLog {
     /// The log to copy: a path, `sqlite:PATH`, `postgres://…` or `kurrentdb://…`. Stop its server first.
     #[arg(long, value_name = "LOCATION")]
     from: String,
@@ -100,25 +77,26 @@ impl CopyLog {
                 act_as_owner_of(&std::path::absolute(path)?.with_file_name("."))?;
             }
         }
+        let source_options = log::options(self.from_password_file.as_ref());
+        let target_options = log::options(self.to_password_file.as_ref());
         let copied = wait_for(async {
             // The source is read completely first, so that a damaged one creates no target.
-            let mut source = log::audit(&source_location, self.from_password_file.as_ref()).await?;
+            let mut source = log_backend::audit(&source_location, &source_options).await?;
             check(source.as_mut()).await?;
-            let target = log::open(&target_location, self.to_password_file.as_ref()).await?;
-            let progress = Progress::new("copied");
-            Ok(copy(source.as_mut(), target.as_ref(), |position| progress.show(position)).await?)
+            let target = log_backend::open(&target_location, &target_options).await?;
+            Ok(copy(source.as_mut(), target.as_ref(), progress("copied")).await?)
         })?;
         say.json(&json!({
             "copied": copied.entries,
             "answers": copied.outcomes,
             "head": copied.head,
-            "tree": { "size": copied.tree.size, "root": copied.tree.root },
+            "tree": copied.tree,
         }))
     }
 }
 
 #[derive(Args)]
-pub struct Export {
+pub(crate) struct Export {
     #[command(flatten)]
     config: ServerConfigFile,
     /// Where to write the export: a new file.
@@ -129,34 +107,19 @@ pub struct Export {
 impl Export {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let out = OutputFile::create(&self.to)?;
-        let config = self.config.read()?;
-        let entries = wait_for(async {
-            let mut log = log::audit_configured(&config).await?;
-            write_export(log.as_mut(), out.file()).await
+        let mut writer = Writer::new(BufWriter::new(out.file()));
+        let show_progress = progress("exported");
+        let mut entries = Position::START;
+        log::each_row(&self.config.read()?, |row| {
+            entries = entries.next().unwrap_or(Position::LAST);
+            show_progress(entries);
+            Ok(writer.write(&row.entry, &row.payload)?)
         })?;
+        drop(show_progress);
+        writer.finish()?;
         out.finish()?;
         say.json(&json!({ "export": self.to, "entries": entries }))
     }
-}
-
-/// Writes all entries to the file. Returns their number.
-async fn write_export(log: &mut dyn RawLog, file: &File) -> Result<u64> {
-    let mut writer = Writer::new(BufWriter::new(file));
-    let progress = Progress::new("exported");
-    let mut after = 0;
-    let mut entries = 0_u64;
-    loop {
-        let page = log.raw_after(after, PAGE_LIMIT).await?;
-        let Some(last) = page.last() else { break };
-        after = last.stored_position;
-        for row in &page {
-            writer.write(&row.entry, &row.payload)?;
-            entries = entries.saturating_add(1);
-        }
-        progress.show(Position::new(entries).unwrap_or(Position::LAST));
-    }
-    writer.finish()?;
-    Ok(entries)
 }
 
 /// The text with which commands say what recovered entries lack.
@@ -164,7 +127,7 @@ pub(super) const LOST_ANSWERS: &str = "answers to idempotency keys of the recove
                                        repeated request of those is decided anew";
 
 #[derive(Args)]
-pub struct Recover {
+pub(crate) struct Recover {
     #[command(flatten)]
     config: ServerConfigFile,
     /// Read a signer's `log.jsonl` or an export instead of asking the signers. An empty log needs this.
@@ -179,8 +142,7 @@ impl Recover {
         let report = wait_for(async {
             let log = log_backend::open(&config.log_location(), &config.log_options()).await?;
             let before = log.head().position.get();
-            let progress = Progress::new("recovered");
-            let show = |position| progress.show(position);
+            let show = progress("recovered");
             if let Some(file) = &self.from {
                 copy(&mut ExportFile::open(file)?, log.as_ref(), show).await?;
             } else {

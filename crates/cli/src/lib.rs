@@ -23,15 +23,12 @@
 //! # Where to start
 //!
 //! - [`Arguments`]: all commands.
-//! - [`charter_spec`]: reads the charter with which a log begins.
 //! - [`follow()`]: approves what the accounting system has ordered.
-//! - [`policy_file`]: reads and writes policies as text.
-//! - [`rehearsal`]: tries a policy on past requests.
 
 mod backup;
 mod card;
 mod charter;
-pub mod charter_spec;
+mod charter_spec;
 mod check;
 mod config_file;
 mod demo;
@@ -40,24 +37,17 @@ mod identity;
 mod ledger;
 mod log;
 mod policy;
-pub mod policy_file;
-pub mod rehearsal;
+mod policy_file;
+mod rehearsal;
 mod report;
 mod reserves;
 mod resumption;
 mod setup;
 mod token;
 
-pub use charter::{CharterCommand, Draft, FoundInstitution, Sign};
-pub use config_file::ServerConfigFile;
 pub use follow::follow;
-pub use ledger::LedgerCommand;
-pub use policy::PolicyCommand;
-pub use report::{ReportCommand, ReportExport};
-pub use reserves::{ReservesCommand, ReservesExport};
-pub use token::{TokenCommand, TokenIssue};
 
-use std::{collections::BTreeMap, fs, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Result, anyhow};
 use clap::{Args, Parser, Subcommand};
@@ -68,17 +58,19 @@ use strongroom_api::{
     names::{self, Contact, Contacts},
 };
 use strongroom_client::{
-    Approve, DifferenceCommand, KeyCommand, LabelCommand, LightningCommand, PriceCommand,
-    PsbtCommand, Say, SignerCommand, VisitCommand, WalletCommand, cant_read, wait_for,
+    Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, Say, SignerCommand,
+    VisitCommand, WalletCommand, WithUserConfig, read_json, wait_for,
 };
 use strongroom_compliance::{ComplianceCommand, ObserveCommand};
 use strongroom_domain::{PersonId, Refusal, policy::Label};
 use strongroom_secrets::{Existing, LogOutput, write_durably};
 use strongroom_store::OpenError;
 
+use config_file::ServerConfigFile;
+
 /// Strongroom keeps digital assets for clients, and pays out only what enough people have approved.
 #[derive(Parser)]
-#[command(name = "strongroom", version)]
+#[command(name = "strongroom", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 pub struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -99,14 +91,13 @@ enum Command {
     /// Store people's names for the server's pages, and their e-mail addresses. The log has only their ids.
     Names(StoreNames),
     /// Approval keys of people, and changes of the signers that hold a custody key.
-    #[command(subcommand)]
-    Key(KeyCommand),
+    Key(WithUserConfig<KeyCommand>),
     /// Write, sign and record the charter, with which a log begins.
     #[command(subcommand)]
-    Charter(CharterCommand),
+    Charter(charter::CharterCommand),
     /// Copy, export and recover the log. Stop the server first, except for `export`.
     #[command(subcommand)]
-    Ledger(LedgerCommand),
+    Ledger(ledger::LedgerCommand),
     /// Give the server new keys or a new passphrase, such as after a break-in.
     #[command(subcommand)]
     Identity(identity::IdentityCommand),
@@ -115,55 +106,50 @@ enum Command {
     /// Fill what is empty from a backup, and get later entries from the signers. Never overwrites anything.
     Restore(backup::RestoreServer),
     /// Quarantine, release, enrol and retire signers.
-    #[command(subcommand)]
-    Signer(SignerCommand),
+    Signer(WithUserConfig<SignerCommand>),
     /// Create, list and revoke API tokens. The server can run meanwhile.
     #[command(subcommand)]
-    Token(TokenCommand),
+    Token(token::TokenCommand),
     /// Create and replace wallets, ask for payments, and export descriptors of multisig wallets.
-    #[command(subcommand)]
-    Wallet(WalletCommand),
+    Wallet(WithUserConfig<WalletCommand>),
     /// Show what the institution's own Lightning node can pay, and open and close its channels.
-    #[command(subcommand)]
-    Lightning(LightningCommand),
-    /// Say what a wallet, a signer, a client or an account is called.
-    Label(LabelCommand),
+    Lightning(WithUserConfig<LightningCommand>),
     /// Carry transactions of multisig wallets to cosigners without a network, and back.
-    #[command(subcommand)]
-    Psbt(PsbtCommand),
+    Psbt(WithUserConfig<PsbtCommand>),
     /// Carry the log to signers without a network, and their answers back.
-    #[command(subcommand)]
-    Visit(VisitCommand),
-    /// Credit clients with money that their wallets have, but the log doesn't.
-    #[command(subcommand)]
-    Difference(DifferenceCommand),
+    Visit(WithUserConfig<VisitCommand>),
     /// Prove that wallets hold what clients are owed.
     #[command(subcommand)]
-    Reserves(ReservesCommand),
+    Reserves(reserves::ReservesCommand),
     /// Write evidence for auditors.
     #[command(subcommand)]
-    Report(ReportCommand),
+    Report(report::ReportCommand),
     /// Sign prices.
     #[command(subcommand)]
     Price(PriceCommand),
     /// Check and try out policies before people approve them.
     #[command(subcommand)]
-    Policy(PolicyCommand),
+    Policy(policy::PolicyCommand),
     /// Show a proposal, and sign your answer.
     Approve(Approve),
     /// Run the compliance server, and import sanctions lists.
-    #[command(subcommand)]
     Compliance(ComplianceCommand),
     /// Compare the log with chain nodes of your own, and sign what is true, until SIGTERM or SIGINT.
     Observe(ObserveCommand),
     /// Run the server until SIGTERM or SIGINT.
-    Serve(Serve),
+    Serve(ServerConfigFile),
     /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
     Demo(demo::Demo),
 }
 
 impl Arguments {
     pub fn run(self, say: &mut Say<'_>) -> Result<()> {
+        if matches!(
+            self.command,
+            Command::Ledger(_) | Command::Restore(_) | Command::Price(_) | Command::Approve(_)
+        ) {
+            tracing();
+        }
         // The texts of these two errors are written to continue a sentence.
         self.command.run(say).map_err(|error| {
             if error.is::<Refusal>() {
@@ -182,44 +168,31 @@ impl Command {
         match self {
             Self::Setup(setup) => setup.run(say),
             Self::Check(check) => check.run(say),
-            Self::Approver(approver) => approver.run(say),
+            Self::Approver(card::ApproverCommand::New(new)) => new.run(say),
             Self::Invite(invite) => invite.run(say),
             Self::Names(names) => names.run(say),
-            Self::Key(key) => key.run(say),
+            Self::Key(key) => key.command.run(&key.config, say),
             Self::Charter(charter) => charter.run(say),
-            Self::Ledger(ledger) => {
-                tracing();
-                ledger.run(say)
-            }
+            Self::Ledger(ledger) => ledger.run(say),
             Self::Identity(identity) => identity.run(say),
             Self::Backup(backup) => backup.run(say),
-            Self::Restore(restore) => {
-                tracing();
-                restore.run(say)
-            }
-            Self::Signer(signer) => signer.run(say),
+            Self::Restore(restore) => restore.run(say),
+            Self::Signer(signer) => signer.command.run(&signer.config, say),
             Self::Token(token) => token.run(say),
-            Self::Wallet(wallet) => wallet.run(say),
-            Self::Lightning(lightning) => lightning.run(say),
-            Self::Label(label) => label.run(say),
-            Self::Psbt(psbt) => psbt.run(say),
-            Self::Visit(visit) => visit.run(say),
-            Self::Difference(difference) => difference.run(say),
+            Self::Wallet(wallet) => wallet.command.run(&wallet.config, say),
+            Self::Lightning(lightning) => lightning.command.run(&lightning.config, say),
+            Self::Psbt(psbt) => psbt.command.run(&psbt.config, say),
+            Self::Visit(visit) => visit.command.run(&visit.config, say),
             Self::Reserves(reserves) => reserves.run(say),
             Self::Report(report) => report.run(say),
-            Self::Price(price) => {
-                tracing();
-                price.run(say)
-            }
+            Self::Price(PriceCommand::Follow(prices)) => prices.run(),
             Self::Policy(policy) => policy.run(say),
-            Self::Approve(approve) => {
-                tracing();
-                if approve.follow { wait_for(follow(&approve)) } else { approve.run(say) }
-            }
+            Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
+            Self::Approve(approve) => approve.run(say),
             Self::Compliance(compliance) => compliance.run(say),
             Self::Observe(observe) => observe.run(),
             Self::Demo(demo) => demo.run(),
-            Self::Serve(serve) => serve.run(),
+            Self::Serve(config) => serve(&config),
         }
     }
 }
@@ -232,17 +205,17 @@ fn tracing() {
 }
 
 #[derive(Args)]
-pub struct Invite {
+struct Invite {
     /// Where to write the invitation to the custody server: a new file, with mode 0600.
     #[arg(long)]
-    pub out: PathBuf,
+    out: PathBuf,
     /// Where to write the person's invitation to the compliance server, if they need one.
     #[arg(long)]
-    pub compliance_out: Option<PathBuf>,
+    compliance_out: Option<PathBuf>,
 }
 
 impl Invite {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let [custody, compliance] = Invitation::pair();
         let out = self.compliance_out.as_ref().map(|out| (out, &compliance));
         for (out, invitation) in out.into_iter().chain([(&self.out, &custody)]) {
@@ -254,32 +227,25 @@ impl Invite {
 }
 
 #[derive(Args)]
-pub struct StoreNames {
+struct StoreNames {
     /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. A person keeps their e-mail address,
     /// unless they have {"name": …, "email": …} there. Whoever isn't in the file loses both. Delete it afterwards.
-    pub file: PathBuf,
+    file: PathBuf,
     #[command(flatten)]
-    pub config: ServerConfigFile,
+    config: ServerConfigFile,
 }
 
 /// A person in the file of `strongroom names`.
 #[derive(Deserialize)]
-#[serde(untagged)]
+#[serde(untagged, expecting = "expected a name, or `name` and `email`, for each person's id")]
 enum NameOrContact {
     Name(Label),
     Contact(Contact),
 }
 
 impl StoreNames {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let unreadable = |reason| cant_read(&self.file, reason);
-        let json = fs::read(&self.file).map_err(|error| unreadable(error.to_string()))?;
-        let people: BTreeMap<PersonId, NameOrContact> =
-            serde_json::from_slice(&json).map_err(|error| {
-                unreadable(format!(
-                    "expected a name, or `name` and `email`, for each person's id: {error}"
-                ))
-            })?;
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let people: BTreeMap<PersonId, NameOrContact> = read_json(&self.file)?;
         let config = self.config.read()?;
         let replace = |contacts: &mut Contacts| {
             contacts.retain(|person, _| people.contains_key(person));
@@ -300,19 +266,11 @@ impl StoreNames {
     }
 }
 
-#[derive(Args)]
-pub struct Serve {
-    #[command(flatten)]
-    pub config: ServerConfigFile,
-}
-
-impl Serve {
-    pub fn run(&self) -> Result<()> {
-        let config = self.config.read()?;
-        config.log.init();
-        // Unlike other commands, a server uses all processors.
-        let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| anyhow!("can't start the runtime: {error}"))?;
-        Ok(runtime.block_on(strongroom_server::until_told(config))?)
-    }
+fn serve(config_file: &ServerConfigFile) -> Result<()> {
+    let config = config_file.read()?;
+    config.log.init();
+    // Unlike other commands, a server uses all processors.
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| anyhow!("can't start the runtime: {error}"))?;
+    Ok(runtime.block_on(strongroom_server::until_told(config))?)
 }

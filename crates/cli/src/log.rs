@@ -1,6 +1,6 @@
 //! Opens the log that the configuration or a command names, and reads it while a server writes to it.
 
-use std::{path::PathBuf, sync::Arc};
+use std::{fmt::Display, path::PathBuf, sync::Arc};
 
 use anyhow::{Result, anyhow};
 use strongroom_api::{
@@ -49,70 +49,45 @@ pub(super) fn location(text: &str) -> Result<LogLocation, OpenError> {
     text.parse().map_err(|error: LocationError| OpenError::Refused(error.to_string()))
 }
 
-pub(super) async fn open(
-    location: &LogLocation,
-    password_file: Option<&PathBuf>,
-) -> Result<Arc<dyn AppendLog>, OpenError> {
-    log_backend::open(location, &options(password_file)).await
-}
-
-pub(super) async fn audit(
-    location: &LogLocation,
-    password_file: Option<&PathBuf>,
-) -> Result<Box<dyn RawLog>, OpenError> {
-    log_backend::audit(location, &options(password_file)).await
-}
-
-fn options(password_file: Option<&PathBuf>) -> Options {
+pub(super) fn options(password_file: Option<&PathBuf>) -> Options {
     Options { password_file: password_file.cloned(), ..Options::default() }
+}
+
+/// Calls `each` with every entry of the server's log, without verifying it.
+pub(super) fn each_row(config: &Config, mut each: impl FnMut(&RawRow) -> Result<()>) -> Result<()> {
+    wait_for(async {
+        let mut log = audit_configured(config).await?;
+        let mut stored_position = 0;
+        loop {
+            let page = log.raw_after(stored_position, PAGE_LIMIT).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            stored_position = last.stored_position;
+            page.iter().try_for_each(&mut each)?;
+        }
+    })
 }
 
 /// Returns the state at the end of the log.
 pub(super) fn state(config: &Config) -> Result<State> {
-    walk(config, |_, _, _| ()).map(|audited| audited.state().clone())
+    walk(config, |_, _, _| Ok(())).map(|audited| audited.state().clone())
 }
 
 /// Verifies the log, and calls `each` with every entry, the state before it, and who caused it.
 pub(super) fn walk(
     config: &Config,
-    mut each: impl FnMut(&State, &Recorded, &str),
+    mut each: impl FnMut(&State, &Recorded, &str) -> Result<()>,
 ) -> Result<Audited> {
-    wait_for(async {
-        let mut log = audit_configured(config).await?;
-        let mut verified = Verified { chain: Chain::start(), audited: Audited::default() };
-        let mut stored_position = 0;
-        loop {
-            let page = log.raw_after(stored_position, PAGE_LIMIT).await?;
-            let Some(last) = page.last() else { return Ok(verified.audited) };
-            stored_position = last.stored_position;
-            for row in &page {
-                verified.verify(row, &mut each)?;
-            }
-        }
-    })
-}
-
-/// The hash chain and the state after the entries that were verified.
-struct Verified {
-    chain: Chain,
-    audited: Audited,
-}
-
-impl Verified {
-    fn verify(
-        &mut self,
-        row: &RawRow,
-        each: &mut impl FnMut(&State, &Recorded, &str),
-    ) -> Result<()> {
-        let wrong =
-            |reason: String| anyhow!("entry {} of the log is wrong: {reason}", row.stored_position);
-        let entry = self
-            .chain
-            .extend(&row.entry, &row.payload)
-            .map_err(|error| wrong(error.to_string()))?;
-        let recorded = Recorded::read(&entry, self.chain.head().leaf, &row.payload);
-        let recorded = recorded.map_err(|error| wrong(error.to_string()))?;
-        each(self.audited.state(), &recorded, entry.actor);
-        self.audited.extend(&recorded).map_err(|error| wrong(error.to_string()))
-    }
+    let mut chain = Chain::start();
+    let mut audited = Audited::default();
+    each_row(config, |row| {
+        let wrong = |reason: &dyn Display| {
+            anyhow!("entry {} of the log is wrong: {reason}", row.stored_position)
+        };
+        let entry = chain.extend(&row.entry, &row.payload).map_err(|error| wrong(&error))?;
+        let recorded = Recorded::read(&entry, chain.head().leaf, &row.payload);
+        let recorded = recorded.map_err(|error| wrong(&error))?;
+        each(audited.state(), &recorded, entry.actor)?;
+        audited.extend(&recorded).map_err(|error| wrong(&error))
+    })?;
+    Ok(audited)
 }

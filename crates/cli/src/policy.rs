@@ -1,31 +1,26 @@
 //! `strongroom policy`: reads, checks, tries out and proposes a policy.
 
-use std::{
-    path::{Path, PathBuf},
-    str::FromStr,
-};
+use std::path::{Path, PathBuf};
 
-use anyhow::{Result, bail};
+use anyhow::{Context as _, Result, bail};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_client::{Say, UserConfigFile, cant_read, wait_for};
 use strongroom_domain::{
-    PersonId,
     charter::CharterInForce,
-    policy::{Groups, Label, Policy, lint, lint_observers},
+    policy::{Label, Policy, lint, lint_observers},
 };
-use uuid::Uuid;
 
 use crate::{
     ServerConfigFile, log,
-    policy_file::{self, Examples, WELL_KNOWN, imitations},
-    rehearsal::{Difference, Rehearsed, rehearse},
+    policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
+    rehearsal::rehearse,
 };
 
 #[derive(Subcommand)]
-pub enum PolicyCommand {
+pub(crate) enum PolicyCommand {
     /// Write the policy in force as a file that you can change and propose.
-    Show(Show),
+    Show(ServerConfigFile),
     /// Find rules that never apply, contradictions and gaps in a policy.
     Lint(Lint),
     /// Check that a policy decides as its examples expect.
@@ -39,9 +34,9 @@ pub enum PolicyCommand {
 }
 
 impl PolicyCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::Show(show) => show.run(say),
+            Self::Show(config) => show(config, say),
             Self::Lint(lint) => lint.run(say),
             Self::Test(test) => test.run(say),
             Self::Tokens => say.text(WELL_KNOWN),
@@ -52,53 +47,36 @@ impl PolicyCommand {
 }
 
 /// The file contains no version, because the proposal sets it. For a mere check, any version will do.
-fn read_policy(path: &Path, version: u32) -> Result<Policy> {
-    Ok(policy_file::read(&read_text(path)?, version)?)
+pub(crate) fn read_policy(path: &Path, version: u32) -> Result<Policy> {
+    policy_file::read(&read_text(path)?, version)
 }
 
-fn read_text(path: &Path) -> Result<String> {
+pub(crate) fn read_text(path: &Path) -> Result<String> {
     std::fs::read_to_string(path).map_err(|error| cant_read(path, error))
 }
 
-#[derive(Args)]
-pub struct Show {
-    #[command(flatten)]
-    config: ServerConfigFile,
-}
-
-impl Show {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let state = log::state(&self.config.read()?)?;
-        let policy = &state.charter.in_force()?.policy;
-        say.text(&format!("# Version {} of the policy.\n", policy.version))?;
-        say.text(&policy_file::write(policy)?)
-    }
+fn show(config: &ServerConfigFile, say: &mut Say<'_>) -> Result<()> {
+    let state = log::state(&config.read()?)?;
+    let policy = &state.charter.in_force()?.policy;
+    say.text(&format!("# Version {} of the policy.\n", policy.version))?;
+    say.text(&policy_file::write(policy)?)
 }
 
 #[derive(Args)]
-pub struct Lint {
+pub(crate) struct Lint {
     /// The policy file.
     policy: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
     /// A group and its number of people, such as `treasury=3`. Can be repeated. Default: the groups in the server's
     /// log.
-    #[arg(long = "group", value_name = "NAME=PEOPLE", conflicts_with = "config")]
-    groups: Vec<GroupSize>,
+    #[arg(long = "group", value_name = "NAME=PEOPLE", conflicts_with = "config", value_parser = parse_group)]
+    groups: Vec<(Label, u8)>,
 }
 
-#[derive(Clone)]
-struct GroupSize(Label, u8);
-
-impl FromStr for GroupSize {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        let wrong = || format!("`{text}`: expected a group and its size, such as treasury=3");
-        let (name, size) = text.split_once('=').ok_or_else(wrong)?;
-        let name = Label::try_from(name.to_owned()).map_err(|error| error.to_string())?;
-        Ok(Self(name, size.parse().map_err(|_| wrong())?))
-    }
+fn parse_group(text: &str) -> Result<(Label, u8)> {
+    let (name, size) = text.split_once('=').context("expected a name and size, such as desk=3")?;
+    Ok((Label::try_from(name.to_owned())?, size.parse()?))
 }
 
 impl Lint {
@@ -107,7 +85,8 @@ impl Lint {
         let config = self.groups.is_empty().then(|| self.config.read()).transpose()?;
         let state = config.as_ref().map(log::state).transpose()?;
         let charter = state.as_ref().map(|state| state.charter.in_force()).transpose()?;
-        let groups = charter.map_or_else(|| invent_groups(&self.groups), CharterInForce::groups);
+        let groups =
+            charter.map_or_else(|| invent_groups(self.groups.clone()), CharterInForce::groups);
         let mut findings = lint(&policy, &groups);
         findings
             .extend(lint_observers(&policy, charter.map(|charter| charter.observers().count())));
@@ -124,21 +103,8 @@ impl Lint {
     }
 }
 
-/// Invents people, so that each group has the given size.
-fn invent_groups(sizes: &[GroupSize]) -> Groups {
-    let mut next = 0_u128;
-    let mut group = |size: u8| {
-        let person = |_| {
-            next = next.saturating_add(1);
-            PersonId(Uuid::from_u128(next))
-        };
-        (0..size).map(person).collect()
-    };
-    sizes.iter().map(|GroupSize(name, size)| (name.clone(), group(*size))).collect()
-}
-
 #[derive(Args)]
-pub struct Test {
+pub(crate) struct Test {
     /// The policy file.
     policy: PathBuf,
     /// The file with examples. Default: `NAME.examples.toml` beside the policy.
@@ -178,65 +144,40 @@ impl Test {
 }
 
 #[derive(Args)]
-pub struct DryRun {
+pub(crate) struct DryRun {
     /// The policy file.
     policy: PathBuf,
     #[command(flatten)]
     config: ServerConfigFile,
-    /// Print JSON instead of text.
-    #[arg(long)]
-    json: bool,
 }
 
 impl DryRun {
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let policy = read_policy(&self.policy, 1)?;
         let mut requests = 0_u64;
-        let mut differ = Vec::new();
+        let mut differing = 0_u64;
         let audited = log::walk(&self.config.read()?, |before, recorded, _| {
-            if let Some(rehearsed) = rehearse(&policy, before, recorded) {
-                requests = requests.saturating_add(1);
-                if !rehearsed.differences.is_empty() {
-                    differ.push(rehearsed);
-                }
+            let Some(rehearsed) = rehearse(&policy, before, recorded) else { return Ok(()) };
+            requests += 1;
+            if rehearsed.differences.is_empty() {
+                return Ok(());
             }
-        })?;
-        let head = audited.head();
-        if self.json {
-            return say.json(&json!({
-                "head": { "position": head.position, "leaf": head.leaf },
-                "requests": requests,
-                "differ": differ,
-            }));
-        }
-        for rehearsed in &differ {
+            differing += 1;
             say.text(&format!(
-                "entry {}: {} (transfer {})\n",
-                rehearsed.position, rehearsed.what, rehearsed.transfer
-            ))?;
-            for difference in &rehearsed.differences {
-                say.text(&format!("    {}\n", describe(difference)))?;
-            }
-        }
+                "{}\n    {}\n",
+                rehearsed.request,
+                rehearsed.differences.join("\n    ")
+            ))
+        })?;
         say.text(&format!(
-            "{} of {requests} requests up to entry {} would have gone another way: {} refused, {} let \
-             through, {} delayed longer, {} asked more people\n",
-            differ.len(),
-            head.position,
-            count(&differ, |difference| matches!(difference, Difference::Refused { .. })),
-            count(&differ, |difference| matches!(difference, Difference::Allowed)),
-            count(&differ, |difference| {
-                matches!(difference, Difference::Delay { then, proposed } if proposed > then)
-            }),
-            count(&differ, |difference| {
-                matches!(difference, Difference::Approvals { then, proposed } if proposed > then)
-            }),
+            "{differing} of {requests} requests up to entry {} would have gone another way\n",
+            audited.head().position
         ))
     }
 }
 
 #[derive(Args)]
-pub struct Propose {
+pub(crate) struct Propose {
     /// The policy file.
     policy: PathBuf,
     #[command(flatten)]
@@ -257,25 +198,5 @@ impl Propose {
             server_client.post("/proposals", &request).await
         });
         say.json(&answer?)
-    }
-}
-
-fn count(differ: &[Rehearsed], wanted: impl Fn(&Difference) -> bool) -> usize {
-    differ.iter().filter(|rehearsed| rehearsed.differences.iter().any(&wanted)).count()
-}
-
-fn describe(difference: &Difference) -> String {
-    match difference {
-        Difference::Refused { reason } => {
-            format!("would have been refused: {}", reason.join("; "))
-        }
-        Difference::Allowed => "was refused, would have been let through".to_owned(),
-        Difference::Delay { then, proposed } => {
-            format!("would have waited {proposed} s instead of {then} s")
-        }
-        Difference::Approvals { then, proposed } => {
-            format!("would have asked for {proposed} approvals instead of {then}")
-        }
-        Difference::OtherPeople => "would have asked other people".to_owned(),
     }
 }

@@ -3,46 +3,22 @@
 
 use std::collections::BTreeMap;
 
-use serde::Serialize;
 use strongroom_domain::{
-    Event, Recorded, State, TransferId,
+    Event, Recorded, State,
     policy::{AllowlistDates, Case, Facts, Policy, PolicyDecision},
     transfer::{Requested, TransferEvent},
 };
 
-#[derive(Debug, Serialize)]
-pub struct Rehearsed {
-    pub transfer: TransferId,
-    /// The log entry that requested the transfer.
-    pub position: u64,
-    /// Amount and destination.
-    pub what: String,
-    /// How the two policies differ about this request. Empty: they don't.
-    pub differences: Vec<Difference>,
-}
-
-#[derive(Debug, PartialEq, Eq, Serialize)]
-#[serde(rename_all = "kebab-case", tag = "difference")]
-pub enum Difference {
-    /// The request was allowed, and the proposed policy refuses it.
-    Refused { reason: Vec<String> },
-    /// The request was refused, and the proposed policy allows it.
-    Allowed,
-    /// The time lock has another length.
-    Delay {
-        /// In seconds.
-        then: u64,
-        /// In seconds.
-        proposed: u64,
-    },
-    /// Another number of people must approve.
-    Approvals { then: usize, proposed: usize },
-    /// The same number of people must approve, but from other groups.
-    OtherPeople,
+/// A past request, decided again.
+pub(crate) struct Rehearsed {
+    /// The request's entry, amount, destination and transfer.
+    pub(crate) request: String,
+    /// A sentence for each difference between the two policies.
+    pub(crate) differences: Vec<String>,
 }
 
 /// Returns `None` if the entry doesn't request a transfer. `before` is the state before the entry.
-pub fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> Option<Rehearsed> {
+pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> Option<Rehearsed> {
     let requested = recorded.events.iter().find_map(|(_, event)| {
         let Event::Transfer(TransferEvent::Requested(requested)) = event else { return None };
         Some(requested)
@@ -74,12 +50,12 @@ pub fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> Option<
     });
     // The proposed policy may name the token, and the one in force not.
     let amount = policy.tokens.brief(intent.amount, intent.asset);
-    Some(Rehearsed {
-        transfer: intent.transfer,
-        position: recorded.head.position.get(),
-        what: format!("{amount} to {}", intent.destination),
-        differences: differences(then, &proposed),
-    })
+    let position = recorded.head.position;
+    let request = format!(
+        "entry {position}: {amount} to {} (transfer {})",
+        intent.destination, intent.transfer
+    );
+    Some(Rehearsed { request, differences: differences(then, &proposed) })
 }
 
 /// Destinations that only the proposed policy lists count as listed since the beginning. Otherwise their cooling-off
@@ -97,32 +73,27 @@ fn since(policy: &Policy, in_force: &AllowlistDates) -> AllowlistDates {
     since
 }
 
-fn differences(then: &PolicyDecision, proposed: &PolicyDecision) -> Vec<Difference> {
-    let denied = |decision: &PolicyDecision| -> Vec<String> {
-        let denied = decision.verdicts.iter().filter(|verdict| !verdict.passed);
-        denied.map(|verdict| format!("{}: {}", verdict.rule, verdict.reason)).collect()
-    };
-    let refused_then = !denied(then).is_empty();
-    let reason = denied(proposed);
-    match (refused_then, !reason.is_empty()) {
-        (true, true) => Vec::new(),
-        (true, false) => vec![Difference::Allowed],
-        (false, true) => vec![Difference::Refused { reason }],
-        (false, false) => {
-            let mut differences = Vec::new();
-            if then.delay_s != proposed.delay_s {
-                let then = then.delay_s;
-                let proposed = proposed.delay_s;
-                differences.push(Difference::Delay { then, proposed });
-            }
-            let before = then.quorums.approvals();
-            let after = proposed.quorums.approvals();
-            if before != after {
-                differences.push(Difference::Approvals { then: before, proposed: after });
-            } else if then.quorums != proposed.quorums {
-                differences.push(Difference::OtherPeople);
-            }
-            differences
-        }
+fn differences(then: &PolicyDecision, proposed: &PolicyDecision) -> Vec<String> {
+    let refusals = proposed.verdicts.iter().filter(|verdict| !verdict.passed);
+    let refusals = refusals
+        .map(|verdict| format!("would have been refused: {}: {}", verdict.rule, verdict.reason));
+    let mut differences: Vec<_> = refusals.collect();
+    match (then.verdicts.iter().all(|verdict| verdict.passed), differences.is_empty()) {
+        (false, false) => return Vec::new(),
+        (false, true) => return vec!["was refused, would have been let through".to_owned()],
+        (true, false) => return differences,
+        (true, true) => {}
     }
+    if then.delay_s != proposed.delay_s {
+        let delay_s = proposed.delay_s;
+        differences.push(format!("would have waited {delay_s} s instead of {} s", then.delay_s));
+    }
+    let before = then.quorums.approvals();
+    let after = proposed.quorums.approvals();
+    if before != after {
+        differences.push(format!("would have asked for {after} approvals instead of {before}"));
+    } else if then.quorums != proposed.quorums {
+        differences.push("would have asked other people".to_owned());
+    }
+    differences
 }

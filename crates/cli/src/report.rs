@@ -13,14 +13,14 @@ use strongroom_api::clock;
 use strongroom_client::{ExtraUserConfigFile, Say};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
-    Control, Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
+    Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_secrets::{Existing, write_durably};
 
 use crate::{ServerConfigFile, config_file::check_output_folder, log::walk};
 
 #[derive(Subcommand)]
-pub enum ReportCommand {
+pub(crate) enum ReportCommand {
     /// Check all controls, and say what is wrong with each.
     Lint {
         /// The folder with the controls.
@@ -32,34 +32,34 @@ pub enum ReportCommand {
 }
 
 #[derive(Args)]
-pub struct ReportExport {
+pub(crate) struct ReportExport {
     /// The first day, such as 2026-01-01. Days are in UTC.
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
-    pub from: Timestamp,
+    from: Timestamp,
     /// The day after the last one.
     #[arg(long, value_name = "DATE", value_parser = parse_moment)]
-    pub to: Timestamp,
+    to: Timestamp,
     /// Only controls of this standard: soc2, iso27001, fips140, gdpr or aml.
     #[arg(long)]
-    pub standard: Option<Standard>,
+    standard: Option<Standard>,
     /// The folder with the controls.
     #[arg(long, default_value = "docs/audit/controls")]
-    pub controls: PathBuf,
+    controls: PathBuf,
     /// A text that chooses the samples. Default: the log's root at the end of the period.
     #[arg(long)]
-    pub seed: Option<String>,
+    seed: Option<String>,
     /// The folder to create for the report.
     #[arg(long)]
-    pub out: PathBuf,
+    out: PathBuf,
     #[command(flatten)]
-    pub config: ServerConfigFile,
+    config: ServerConfigFile,
     // It names the approval key, whose signature says who had the report made.
     #[command(flatten)]
-    pub user_config: ExtraUserConfigFile,
+    user_config: ExtraUserConfigFile,
 }
 
 impl ReportCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Lint { controls } => {
                 let (controls, errors) = read_controls(controls);
@@ -80,20 +80,18 @@ impl ReportExport {
         if self.from >= self.to || self.to > clock::now() {
             return Err(not_written("the period must have begun before it ended, and be over"));
         }
-        let controls = self.controls()?;
+        let (controls, errors) = read_controls(&self.controls);
+        if let Some(error) = errors.first() {
+            return Err(not_written(error));
+        }
         let key = self.user_config.read()?.approval_key()?;
         let config = self.config.read()?;
         check_output_folder(&self.out)?;
         let period = Period { from: self.from, to: self.to };
         let mut evidence = Evidence::new(period).map_err(not_written)?;
-        // Reading the log can't be stopped halfway, so the first error is kept until the end.
-        let mut pushed = Ok(());
         let audited = walk(&config, |_, recorded, actor| {
-            if pushed.is_ok() {
-                pushed = evidence.push(recorded, actor);
-            }
+            evidence.push(recorded, actor).map_err(not_written)
         })?;
-        pushed.map_err(not_written)?;
         let report = evidence.report(controls, self.standard, self.seed.clone());
         let report = report.map_err(not_written)?;
         let digest = report.write(&self.out).map_err(not_written)?;
@@ -102,14 +100,6 @@ impl ReportExport {
         let line = serde_json::to_vec(&signature)?;
         write_durably(&self.out.join("report.signature"), &line, Existing::Keep)?;
         say.json(&json!({ "folder": self.out, "sha256": digest }))
-    }
-
-    fn controls(&self) -> Result<Vec<Control>> {
-        let (controls, errors) = read_controls(&self.controls);
-        match errors.first() {
-            None => Ok(controls),
-            Some(error) => Err(not_written(error)),
-        }
     }
 }
 

@@ -48,7 +48,7 @@ const CHECKERS: [(&str, &str); 3] = [
 ];
 
 #[derive(Subcommand)]
-pub enum ReservesCommand {
+pub(crate) enum ReservesCommand {
     #[command(flatten)]
     Request(ReservesRequest),
     /// Commit to all amounts of the open proof, so that it can be sealed without publishing totals. Run this once the
@@ -59,16 +59,16 @@ pub enum ReservesCommand {
 }
 
 #[derive(Args)]
-pub struct ReservesExport {
+pub(crate) struct ReservesExport {
     /// The folder to write. It must be empty, or not exist yet. Publish only `public` in it.
-    pub folder: PathBuf,
+    folder: PathBuf,
     /// The proof's number. Default: the last one that is sealed.
     #[arg(long)]
-    pub epoch: Option<u32>,
+    epoch: Option<u32>,
     /// Also write the proof's secret to this file, for an auditor. Whoever has it and the files can tell which client
     /// is owed what.
     #[arg(long, value_name = "FILE")]
-    pub secret: Option<PathBuf>,
+    secret: Option<PathBuf>,
     #[command(flatten)]
     config: ServerConfigFile,
     #[command(flatten)]
@@ -93,7 +93,7 @@ struct SealedEpoch {
 }
 
 impl ReservesCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Request(request) => request.run(say),
             Self::Hide(config) => hide(&config.read()?, say),
@@ -114,6 +114,7 @@ fn hide(config: &Config, say: &mut Say<'_>) -> Result<()> {
     let mut owed = EpochClaims::default();
     let audited = walk(config, |before, recorded, _| {
         owed.note(before, recorded);
+        Ok(())
     })?;
     let charter = audited.state().charter.in_force()?;
     let reserves = &audited.state().reserves;
@@ -173,6 +174,7 @@ impl ReservesExport {
             {
                 sealed_epoch = SealedEpoch::of(before, recorded, &owed, sealed);
             }
+            Ok(())
         })?;
         sealed_epoch.ok_or_else(|| {
             let which =

@@ -22,7 +22,7 @@ use strongroom_secrets::{Existing, write_durably};
 use crate::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 
 #[derive(Subcommand)]
-pub enum ResumptionCommand {
+pub(crate) enum ResumptionCommand {
     /// Create a draft: the log continues from its present last entry. Stop the server first.
     Draft(Draft),
     /// Print the text that you sign.
@@ -39,7 +39,7 @@ pub enum ResumptionCommand {
 }
 
 #[derive(Args)]
-pub struct Draft {
+pub(crate) struct Draft {
     #[command(flatten)]
     config: ServerConfigFile,
     /// The last lost entry that is known, as signers report it.
@@ -55,7 +55,7 @@ pub struct Draft {
 }
 
 #[derive(Args)]
-pub struct Sign {
+pub(crate) struct Sign {
     /// The draft.
     #[arg(long)]
     draft: PathBuf,
@@ -67,7 +67,7 @@ pub struct Sign {
 }
 
 #[derive(Args)]
-pub struct Apply {
+pub(crate) struct Apply {
     #[command(flatten)]
     config: ServerConfigFile,
     /// The draft.

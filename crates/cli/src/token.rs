@@ -23,14 +23,11 @@ use strongroom_store::RawRow;
 use crate::{
     ServerConfigFile,
     config_file::OutputFile,
-    log::{audit_configured, server_state},
+    log::{each_row, server_state},
 };
 
-/// How many entries of the log are read at once.
-const PAGE_ROWS: usize = 1_000;
-
 #[derive(Subcommand)]
-pub enum TokenCommand {
+pub(crate) enum TokenCommand {
     /// Create a token for a person or machine of the charter.
     Issue(TokenIssue),
     /// Revoke a token. All servers of the log refuse it at once.
@@ -45,24 +42,24 @@ pub enum TokenCommand {
 }
 
 #[derive(Args)]
-pub struct TokenIssue {
+pub(crate) struct TokenIssue {
     #[command(flatten)]
-    pub config: ServerConfigFile,
+    config: ServerConfigFile,
     /// The person's id in the charter.
     #[arg(long)]
-    pub person: PersonId,
+    person: PersonId,
     /// The roles for which the token can be used. The person must have them.
     #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role)]
-    pub roles: Vec<Role>,
+    roles: Vec<Role>,
     /// Limit the token to the data of these clients. Default: all clients.
     #[arg(long = "client", num_args = 1..)]
-    pub clients: Vec<ClientId>,
+    clients: Vec<ClientId>,
     /// The networks from which the token can be used, such as 10.1.0.0/16. Default: all networks.
     #[arg(long = "network", num_args = 1.., value_parser = network)]
-    pub networks: Vec<IpNet>,
+    networks: Vec<IpNet>,
     /// Where to write the token: a new file, with mode 0600.
     #[arg(long)]
-    pub out: PathBuf,
+    out: PathBuf,
 }
 
 fn parse_role(text: &str) -> Result<Role, String> {
@@ -72,11 +69,13 @@ fn parse_role(text: &str) -> Result<Role, String> {
 }
 
 impl TokenCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         match self {
             Self::Issue(issue) => {
                 let out = OutputFile::create(&issue.out)?;
-                wait_for(issue.run(&issue.config.read()?, out, say))
+                let config = issue.config.read()?;
+                issue.check_roles(&config)?;
+                wait_for(issue.run(&config, out, say))
             }
             Self::Revoke { config, token } => {
                 let config = config.read()?;
@@ -96,7 +95,6 @@ impl TokenCommand {
 impl TokenIssue {
     async fn run(&self, config: &Config, out: OutputFile, say: &mut Say<'_>) -> Result<()> {
         let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
-        self.check_roles(config, &roles).await?;
         let tokens = Tokens(server_state(config).await?);
         let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
         let clients = (!clients.is_empty()).then_some(clients);
@@ -107,9 +105,10 @@ impl TokenIssue {
     }
 
     /// The server checks the roles at each request. Checking them here tells the operator early.
-    async fn check_roles(&self, config: &Config, roles: &BTreeSet<Role>) -> Result<()> {
+    fn check_roles(&self, config: &Config) -> Result<()> {
+        let roles = &self.roles.iter().copied().collect::<BTreeSet<_>>();
         let person = self.person;
-        let charter = Self::charter(config).await?;
+        let charter = read_charter(config)?;
         let charter_in_force = charter.in_force()?;
         let machine = charter_in_force.machines.get(&person).map(|machine| &machine.roles);
         let charter_roles =
@@ -130,24 +129,21 @@ impl TokenIssue {
         };
         Err(Refusal::new(Rule::RoleMissing, reason).into())
     }
+}
 
-    async fn charter(config: &Config) -> Result<Charter> {
-        let mut log = audit_configured(config).await?;
-        let mut charter = Charter::default();
-        let mut position = 0;
-        loop {
-            let rows = log.raw_after(position, PAGE_ROWS).await?;
-            let Some(last) = rows.last() else { return Ok(charter) };
-            position = last.stored_position;
-            for entry in rows.iter().filter_map(read_entry) {
-                for (_, event) in &entry.events {
-                    let Event::Charter(event) = event else { continue };
-                    let evolved = charter.evolve(event, entry.time);
-                    evolved.map_err(|error| Refusal::new(Rule::CharterState, error.to_string()))?;
-                }
-            }
+/// Follows only the charter's events, which is much faster than verifying the log.
+fn read_charter(config: &Config) -> Result<Charter> {
+    let mut charter = Charter::default();
+    each_row(config, |row| {
+        let Some(entry) = read_entry(row) else { return Ok(()) };
+        for (_, event) in &entry.events {
+            let Event::Charter(event) = event else { continue };
+            let evolved = charter.evolve(event, entry.time);
+            evolved.map_err(|error| Refusal::new(Rule::CharterState, error.to_string()))?;
         }
-    }
+        Ok(())
+    })?;
+    Ok(charter)
 }
 
 /// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The

@@ -113,20 +113,17 @@ fn problem_line(status: reqwest::StatusCode, problem: Option<&Value>) -> String 
 
 /// The last cause says what happened, such as a refused connection.
 fn failed(server: &str, error: &reqwest::Error) -> anyhow::Error {
-    let mut reason = String::new();
-    let mut cause: Option<&dyn Error> = error.source();
-    while let Some(inner) = cause {
-        reason = inner.to_string();
-        cause = inner.source();
-    }
-    if reason.is_empty() {
-        reason = error.to_string();
-    }
     if error.is_timeout() {
-        "it didn't answer in time. The request may have taken effect: check before you repeat it"
-            .clone_into(&mut reason);
+        return anyhow!(
+            "the server {server}: it didn't answer in time. The request may have taken effect: check \
+             before you repeat it"
+        );
     }
-    anyhow!("the server {server}: {reason}")
+    let mut cause: &dyn Error = error;
+    while let Some(inner) = cause.source() {
+        cause = inner;
+    }
+    anyhow!("the server {server}: {cause}")
 }
 
 #[cfg(test)]

@@ -4,60 +4,86 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
-use clap::{Args, Subcommand};
-use strongroom_domain::{Bytes, approval_key::ApprovalKey as EnrolledKey};
+use clap::Subcommand;
+use strongroom_domain::{Bytes, KeyId, SignerId, approval_key::ApprovalKey as EnrolledKey};
 use strongroom_secrets::read_new_passphrase;
 
-use crate::{
-    KeyAdd, KeyProofCommand, KeyRefresh, KeyReplace, Say, UserConfigFile,
-    approval_key::ApprovalKey, token_key::TokenKey,
-};
+use crate::{KeyProofCommand, Say, UserConfigFile, approval_key::ApprovalKey, token_key::TokenKey};
+use serde_json::{Value, json};
 
 #[derive(Subcommand)]
 pub enum KeyCommand {
     /// Create an approval key (Ed25519) in a file that a passphrase encrypts. Prints the public key.
-    New(KeyNew),
+    New {
+        /// The directory to create for the key, with mode 0700.
+        #[arg(long)]
+        out: PathBuf,
+        /// File with the passphrase that encrypts the key. Its mode must be 0600.
+        #[arg(long)]
+        passphrase_file: PathBuf,
+    },
     /// Print the public key of the approval key in your PKCS#11 token, as the charter contains it.
-    Token(UserConfigFile),
+    Token,
     /// Print the public key of an approval key in a file. This needs no passphrase.
     Show {
         /// The key's directory.
         key: PathBuf,
     },
     /// Propose new shares for all holders of a custody key. The old shares become useless.
-    Refresh(KeyRefresh),
+    Refresh {
+        /// The key's id.
+        key: KeyId,
+        /// A signer that stops holding the key. Can be repeated.
+        #[arg(long = "without", value_name = "SIGNER")]
+        without: Vec<SignerId>,
+    },
     /// Propose that another signer holds a share of a custody key instead of the present one.
-    Replace(KeyReplace),
+    Replace {
+        /// The key's id.
+        key: KeyId,
+        /// The signer that stops holding the key.
+        #[arg(long)]
+        old: SignerId,
+        /// The signer that holds the key instead. It must be enrolled. With `--restore` it can be the same
+        /// one.
+        #[arg(long)]
+        new: SignerId,
+        /// Restore the share from the officers' pieces of its backup. Default: the other holders generate a
+        /// new one.
+        #[arg(long)]
+        restore: bool,
+    },
     /// Propose that one more signer holds a share of a custody key.
-    Add(KeyAdd),
+    Add {
+        /// The key's id.
+        key: KeyId,
+        /// The signer that also holds the key. It must be enrolled.
+        #[arg(long)]
+        signer: SignerId,
+    },
     /// Show that the cosigners of a multisig key can sign.
     #[command(subcommand)]
     Proof(KeyProofCommand),
 }
 
-#[derive(Args)]
-pub struct KeyNew {
-    /// The directory to create for the key, with mode 0700.
-    #[arg(long)]
-    pub out: PathBuf,
-    /// File with the passphrase that encrypts the key. Its mode must be 0600.
-    #[arg(long)]
-    pub passphrase_file: PathBuf,
-}
-
 impl KeyCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+        // A change names the signers that stop holding a key, and the one that starts to. A quorum must agree. The key
+        // itself stays the same, and so do its addresses.
+        let change = |key: &KeyId, body: Value| config.post(&format!("/keys/{key}/changes"), &body);
         match self {
-            Self::New(new) => {
-                let passphrase = read_new_passphrase(&new.passphrase_file)?;
-                say.json(&ApprovalKey::create(&new.out, &passphrase)?)
+            Self::New { out, passphrase_file } => {
+                say.json(&ApprovalKey::create(out, &read_new_passphrase(passphrase_file)?)?)
             }
-            Self::Token(config) => say.json(&config.read()?.approval_key()?.public()),
+            Self::Token => say.json(&config.read()?.approval_key()?.public()),
             Self::Show { key } => say.json(&ApprovalKey::public(key)?),
-            Self::Refresh(refresh) => refresh.run(say),
-            Self::Replace(replace) => replace.run(say),
-            Self::Add(add) => add.run(say),
-            Self::Proof(proof) => proof.run(say),
+            Self::Refresh { key, without } => say.json(&change(key, json!({"dropped": without}))?),
+            Self::Replace { key, old, new, restore } => {
+                let body = json!({"dropped": [old], "joining": new, "restore": restore});
+                say.json(&change(key, body)?)
+            }
+            Self::Add { key, signer } => say.json(&change(key, json!({"joining": signer}))?),
+            Self::Proof(proof) => proof.run(config, say),
         }
     }
 }
@@ -79,7 +105,7 @@ impl OpenApprovalKey {
     pub fn sign(&self, statement: &str) -> Result<Bytes> {
         match self {
             Self::File(key) => Ok(key.sign(statement)),
-            Self::Token(key) => Ok(key.sign(statement)?),
+            Self::Token(key) => key.sign(statement),
         }
     }
 }

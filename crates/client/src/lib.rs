@@ -21,20 +21,18 @@
 //! - [`ServerClient`]: sends requests.
 //! - [`Approve`]: shows a statement, and signs exactly this text.
 //! - [`UserConfig`]: names the server, and a key in a file ([`approval_key`]) or in a PKCS#11 token ([`token_key`]).
-//! - [`LabelCommand`]: the shortest command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
+//! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
 
 pub mod approval_key;
 mod approve;
 mod connection;
 mod cosigners;
 mod key;
-mod label;
 mod lightning;
 mod new_wallet;
-mod price;
 mod price_feed;
 mod reserves;
-mod shares;
+mod signer;
 mod terminal;
 pub mod token_key;
 mod user_config;
@@ -43,19 +41,16 @@ mod wallet;
 
 pub use approve::{Approve, CheckedStatement};
 pub use connection::{ServerClient, direct_client, read_body};
-pub use cosigners::{
-    KeyProofCommand, ProofExport, ProofImport, PsbtCommand, PsbtExport, PsbtImport,
-    WalletDescriptor,
-};
-pub use key::{KeyCommand, KeyNew, OpenApprovalKey};
-pub use label::{LabelCommand, parse_label};
+pub use cosigners::{KeyProofCommand, PsbtCommand};
+pub use key::{KeyCommand, OpenApprovalKey};
 pub use lightning::LightningCommand;
 pub use new_wallet::{WalletNew, WalletPay};
-pub use price::{DifferenceCommand, PriceCommand, PriceSign};
-pub use price_feed::PriceFollow;
+pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
-pub use shares::{KeyAdd, KeyRefresh, KeyReplace, SignerCommand};
-pub use terminal::{Say, cant_read, cant_write, read_file, read_json, wait_for};
-pub use user_config::{ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile};
+pub use signer::SignerCommand;
+pub use terminal::{Say, cant_read, cant_write, parse_label, read_file, read_json, wait_for};
+pub use user_config::{
+    ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
+};
 pub use visit::{VisitCommand, VisitExport};
 pub use wallet::{RotateAll, WalletCommand, WalletRotate};

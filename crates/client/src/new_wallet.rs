@@ -30,8 +30,6 @@ pub struct WalletNew {
     /// The id of a signer that holds a share. Can be repeated. Default: the first three by their names.
     #[arg(long = "signer")]
     signers: Vec<SignerId>,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
 /// The key that `wallet new` has proposed. A file beside the configuration has it until the wallet has an address, so
@@ -43,10 +41,10 @@ struct ProposedKey {
 }
 
 impl WalletNew {
-    pub(crate) async fn create(&self, say: &mut Say<'_>) -> Result<()> {
-        let server = self.config.connect()?;
+    pub(crate) async fn create(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+        let server = config.connect()?;
         let network = self.network;
-        let file = self.config.path()?.with_extension(format!("new-{network}-wallet.json"));
+        let file = config.path()?.with_extension(format!("new-{network}-wallet.json"));
         // An interruption before the file is written leaves a proposal that nobody is told to approve.
         if !file.exists() {
             let proposed = self.propose_key(&server).await?;
@@ -148,13 +146,11 @@ pub struct WalletPay {
     /// The id of the account that pays.
     #[arg(long)]
     account: AccountId,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
 impl WalletPay {
-    pub(crate) async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
-        let server = self.config.connect()?;
+    pub(crate) async fn ask(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+        let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
         let asset: Asset = field(&account, "/account/asset")?;
         ensure!(asset.is_native(), "{asset} is a token: use the page /withdrawals/new, or the API");
@@ -177,7 +173,7 @@ fn ask_to_approve(proposal: ProposalId) -> String {
 }
 
 /// Reads a part of the server's answer, which a JSON pointer names.
-fn field<T: DeserializeOwned>(answer: &Value, pointer: &str) -> Result<T> {
+pub(crate) fn field<T: DeserializeOwned>(answer: &Value, pointer: &str) -> Result<T> {
     let value = answer.pointer(pointer).and_then(|value| T::deserialize(value).ok());
     value.ok_or_else(|| anyhow!("the server's answer has no valid `{pointer}`"))
 }

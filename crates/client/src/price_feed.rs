@@ -9,22 +9,23 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use clap::Args;
+use clap::{Args, Subcommand};
 use futures::future::join_all;
 use reqwest::header::{HeaderMap, HeaderName, HeaderValue};
 use serde::Deserialize;
 use serde_json::value::RawValue;
 use strongroom_domain::{
-    Amount, Asset, Timestamp,
-    policy::{CENTS, Label, parse_amount},
-    price::Quote,
+    Amount, Asset, Rounding, Timestamp,
+    policy::{CENTS, Label},
+    price::{Quote, Quoted},
+    statement,
 };
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
 use tokio::time::{MissedTickBehavior, interval};
 
 use crate::{
-    ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, direct_client, price::signed_line,
-    read_body, read_file, wait_for,
+    ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, direct_client, read_body,
+    read_file, wait_for,
 };
 
 #[cfg(test)]
@@ -36,6 +37,12 @@ const MAX_ANSWER_BYTES: usize = 1024 * 1024;
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The ledger refuses prices that are further ahead of its clock.
 const MAX_AHEAD_S: u64 = 60;
+
+#[derive(Subcommand)]
+pub enum PriceCommand {
+    /// Read prices from sources of JSON at intervals, sign them, and write the file that the server reads.
+    Follow(PriceFollow),
+}
 
 #[derive(Args)]
 pub struct PriceFollow {
@@ -52,7 +59,7 @@ pub struct PriceFollow {
 #[serde(deny_unknown_fields)]
 struct FeedConfig {
     /// The currency that the policy names.
-    reference: Label,
+    currency: Label,
     every_s: NonZeroU32,
     /// The file for the signed prices.
     out: PathBuf,
@@ -73,7 +80,7 @@ struct AssetConfig {
 }
 
 struct PriceFeed {
-    reference: Label,
+    currency: Label,
     period: Duration,
     out: PathBuf,
     sources: Vec<AssetSource>,
@@ -91,7 +98,7 @@ struct AssetSource {
 
 impl PriceFollow {
     /// Returns only if it can't start. Later errors are logged, and tried again.
-    pub(super) fn run(&self) -> Result<()> {
+    pub fn run(&self) -> Result<()> {
         let mut feed = PriceFeed::open(&self.config)?;
         let key = self.user_config.read()?.approval_key()?;
         outlive_terminal().context("can't ignore the end of the terminal")?;
@@ -119,7 +126,7 @@ impl PriceFeed {
         });
         let http = direct_client(ANSWER_TIMEOUT)?;
         Ok(Self {
-            reference: config.reference,
+            currency: config.currency,
             period: Duration::from_secs(config.every_s.get().into()),
             out: folder.join(config.out),
             sources: sources.collect::<Result<_>>()?,
@@ -131,7 +138,7 @@ impl PriceFeed {
     /// Asks all sources at the same time, and replaces the file. If a source fails, its last price keeps its date, so
     /// the policy stops using it when it is too old.
     async fn renew(&mut self, key: &OpenApprovalKey) -> Result<()> {
-        let requests = self.sources.iter().map(|source| source.quote(&self.http, &self.reference));
+        let requests = self.sources.iter().map(|source| source.quote(&self.http, &self.currency));
         let quotes = join_all(requests).await;
         for (source, quote) in self.sources.iter().zip(quotes) {
             match quote.and_then(|quote| signed_line(quote, key)) {
@@ -167,7 +174,7 @@ impl AssetSource {
         Ok(Self { asset, url, headers, config })
     }
 
-    async fn quote(&self, http: &reqwest::Client, reference: &Label) -> Result<Quote> {
+    async fn quote(&self, http: &reqwest::Client, currency: &Label) -> Result<Quote> {
         let now = Timestamp::from(SystemTime::now());
         let body = self.fetch(http).await?;
         let answer: &RawValue = serde_json::from_slice(&body).context("the answer isn't JSON")?;
@@ -183,7 +190,7 @@ impl AssetSource {
                 .ok_or_else(|| anyhow!("the answer has no past Unix seconds at `{pointer}`"))?,
             None => now,
         };
-        Ok(Quote { asset: self.asset, reference: reference.clone(), minor_units, at })
+        Ok(Quote { asset: self.asset, currency: currency.clone(), minor_units, at })
     }
 
     /// Errors don't repeat the URL, because its query may contain an API key.
@@ -194,6 +201,14 @@ impl AssetSource {
         let body = read_body(response, MAX_ANSWER_BYTES).await?;
         body.ok_or_else(|| anyhow!("the answer has over {MAX_ANSWER_BYTES} bytes"))
     }
+}
+
+/// Signs a price, and returns it as a line of the file that the server reads.
+fn signed_line(quote: Quote, key: &OpenApprovalKey) -> Result<String> {
+    let signature = key.sign(&statement::price(&quote))?;
+    let Quote { asset, currency, minor_units, at } = quote;
+    let line = serde_json::to_string(&Quoted { asset, currency, minor_units, at, signature })?;
+    Ok(format!("{line}\n"))
 }
 
 /// Follows a JSON pointer (RFC 6901), and returns the text there without quotes. `Value::pointer` would turn a number
@@ -216,12 +231,5 @@ fn text_at<'a>(json: &'a RawValue, pointer: &str) -> Option<&'a str> {
 /// Converts whole units of a currency, such as `84.25` or `8.425e1`. Rounds up, so that a limit never counts too
 /// little. `None` unless it is a number above 0.
 fn cents(text: &str) -> Option<Amount> {
-    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let places = number.split_once('.').map_or(0, |(_, fraction)| fraction.len());
-    let places = u8::try_from(places).ok()?;
-    let digits = parse_amount(number, places).ok()?.units();
-    let shift = i32::from(exponent.parse::<i8>().ok()?) + i32::from(CENTS) - i32::from(places);
-    let factor = 10_u128.checked_pow(shift.unsigned_abs())?;
-    let units = if shift < 0 { digits.div_ceil(factor) } else { digits.checked_mul(factor)? };
-    (units > 0).then_some(Amount::new(units))
+    Amount::from_json_number(text, CENTS, Rounding::Up).filter(|cents| !cents.is_zero())
 }

@@ -5,7 +5,7 @@ use clap::Subcommand;
 use serde_json::json;
 use strongroom_domain::Digest;
 
-use crate::{Say, UserConfigFile, shares::post, wait_for};
+use crate::{Say, UserConfigFile};
 
 #[derive(Subcommand)]
 pub enum ReservesRequest {
@@ -60,23 +60,22 @@ pub enum ReservesRequest {
 
 impl ReservesRequest {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        match self {
-            Self::Open { config } => {
-                post(config, "/proposals", &json!({ "subject": { "prove-reserves": {} } }), say)
-            }
-            Self::Status { config } => say.json(&wait_for(config.connect()?.get("/reserves"))?),
+        let answer = match self {
+            Self::Open { config } => config.propose(&json!({ "prove-reserves": {} })),
+            Self::Status { config } => config.get("/reserves"),
             Self::Seal { epoch, without, hidden, config } => {
                 let request = json!({ "epoch": epoch, "unproven": without, "hidden": hidden });
-                post(config, "/reserves/seal", &request, say)
+                config.post("/reserves/seal", &request)
             }
             Self::Abort { epoch, reason, config } => {
                 let request = json!({ "epoch": epoch, "reason": reason });
-                post(config, "/reserves/abort", &request, say)
+                config.post("/reserves/abort", &request)
             }
             Self::Remark { epoch, remark, reason, config } => {
                 let request = json!({ "epoch": epoch, "remark": remark, "reason": reason });
-                post(config, "/reserves/remarks", &request, say)
+                config.post("/reserves/remarks", &request)
             }
-        }
+        };
+        say.json(&answer?)
     }
 }

@@ -6,6 +6,7 @@ use std::{fmt::Display, fs, io::Write, path::Path};
 
 use anyhow::{Result, anyhow};
 use serde::{Serialize, de::DeserializeOwned};
+use strongroom_domain::policy::{Label, LabelError};
 
 /// Writes answers to standard output. Logs go to standard error.
 pub struct Say<'a>(&'a mut dyn Write);
@@ -34,6 +35,10 @@ pub fn wait_for<T>(work: impl Future<Output = Result<T>>) -> Result<T> {
     let runtime =
         tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build();
     runtime.map_err(|error| anyhow!("can't start the runtime: {error}"))?.block_on(work)
+}
+
+pub fn parse_label(text: &str) -> Result<Label, LabelError> {
+    Label::try_from(text.to_owned())
 }
 
 pub fn read_file(path: &Path) -> Result<Vec<u8>> {

@@ -2,8 +2,8 @@
 //! card, and neither an asset nor an API token. A process can open only one token once, because the library's state
 //! belongs to the process.
 
-use std::path::PathBuf;
-
+use crate::Pkcs11KeyConfig;
+use anyhow::{Result, anyhow, bail, ensure};
 use cryptoki::{
     context::{CInitializeArgs, CInitializeFlags, Pkcs11},
     error::{Error, RvError},
@@ -17,21 +17,14 @@ use cryptoki::{
 };
 use p256::elliptic_curve::sec1::ToEncodedPoint as _;
 use sha2::{Digest as _, Sha256};
-use strongroom_domain::{Bytes, approval_key::ApprovalKey as EnrolledKey};
-use strongroom_secrets::{RefusedPin, SealError, SecretText};
+use strongroom_domain::{
+    Bytes,
+    approval_key::{ApprovalKey as EnrolledKey, Evidence},
+};
+use strongroom_secrets::{RefusedPin, SecretText};
 
 /// DER of the object identifier 1.2.840.10045.3.1.7, P-256 (RFC 5480 §2.1.1.1).
 const P256: [u8; 10] = [0x06, 0x08, 0x2a, 0x86, 0x48, 0xce, 0x3d, 0x03, 0x01, 0x07];
-
-#[derive(Clone, Debug)]
-pub struct TokenPlace {
-    /// The PKCS#11 library.
-    pub module: PathBuf,
-    /// `CKA_LABEL` of the token.
-    pub token: String,
-    /// `CKA_LABEL` of the key pair.
-    pub key: String,
-}
 
 /// A key in a token. Dropping it logs out.
 pub struct TokenKey {
@@ -42,70 +35,57 @@ pub struct TokenKey {
     _module: Pkcs11,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum TokenKeyError {
-    #[error("the token failed at {call}: {error}")]
-    Token { call: &'static str, error: Error },
-    #[error(
-        "the token refused this PIN before. More attempts can lock the token, so correct the PIN file. If the token accepts this PIN now, delete {}",
-        record.display()
-    )]
-    PinRefused { record: PathBuf },
-    #[error(
-        "the token refused the PIN, and this can't be recorded, so correct the PIN file before you try again: {0}"
-    )]
-    NotRemembered(SealError),
-    #[error("{count} tokens have the label `{label}`: exactly one must have it")]
-    Tokens { label: String, count: usize },
-    #[error("{count} {class} keys in the token have the label `{label}`: exactly one must have it")]
-    Keys { class: &'static str, label: String, count: usize },
-    #[error("the key `{0}` can't approve: use an Ed25519 or P-256 key")]
-    Unfit(String),
-    #[error("the token made a wrong signature: check the token and its library")]
-    Signature,
-}
-
-fn call_failed(call: &'static str) -> impl FnOnce(Error) -> TokenKeyError {
-    move |error| TokenKeyError::Token { call, error }
+fn call_failed(call: &'static str) -> impl FnOnce(Error) -> anyhow::Error {
+    move |error| anyhow!("the token failed at {call}: {error}")
 }
 
 impl TokenKey {
     /// Never tries a PIN that the token refused before, because a few more attempts lock the token.
-    pub fn open(
-        place: &TokenPlace,
-        pin: &SecretText,
-        refused: &RefusedPin,
-    ) -> Result<Self, TokenKeyError> {
-        if refused.is_refused(pin) {
-            return Err(TokenKeyError::PinRefused { record: refused.file().to_owned() });
-        }
+    pub fn open(place: &Pkcs11KeyConfig, pin: &SecretText, refused: &RefusedPin) -> Result<Self> {
+        let Pkcs11KeyConfig { token_label, key_label, .. } = place;
+        ensure!(
+            !refused.is_refused(pin),
+            "the token refused this PIN before. More attempts can lock the token, so \
+             correct the PIN file. If the token accepts this PIN now, delete {}",
+            refused.file().display()
+        );
         let module = Pkcs11::new(&place.module).map_err(call_failed("loading the library"))?;
         let arguments = CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK);
         module.initialize(arguments).map_err(call_failed("C_Initialize"))?;
         let mut slots = Vec::new();
         for slot in module.get_slots_with_token().map_err(call_failed("C_GetSlotList"))? {
             let info = module.get_token_info(slot).map_err(call_failed("C_GetTokenInfo"))?;
-            if info.label() == place.token {
+            if info.label() == token_label {
                 slots.push(slot);
             }
         }
         let [slot] = slots.as_slice() else {
-            return Err(TokenKeyError::Tokens { label: place.token.clone(), count: slots.len() });
+            bail!(
+                "{} tokens have the label `{token_label}`: exactly one must have it",
+                slots.len()
+            );
         };
         let session = module.open_ro_session(*slot).map_err(call_failed("C_OpenSession"))?;
         let auth_pin = AuthPin::new(pin.expose().to_owned().into());
         if let Err(error) = session.login(UserType::User, Some(&auth_pin)) {
             if matches!(error, Error::Pkcs11(RvError::PinIncorrect | RvError::PinLocked, _)) {
-                refused.remember(pin).map_err(TokenKeyError::NotRemembered)?;
+                refused.remember(pin).map_err(|error| {
+                    anyhow!(
+                        "the token refused the PIN, and this can't be recorded, so correct the PIN \
+                         file before you try again: {error}"
+                    )
+                })?;
             }
             return Err(call_failed("C_Login")(error));
         }
         refused.forget();
-        let private = find_only_object(&session, &place.key, ObjectClass::PRIVATE_KEY, "private")?;
-        let handle = find_only_object(&session, &place.key, ObjectClass::PUBLIC_KEY, "public")?;
+        let private = find_only_object(&session, key_label, ObjectClass::PRIVATE_KEY, "private")?;
+        let handle = find_only_object(&session, key_label, ObjectClass::PUBLIC_KEY, "public")?;
         let public = read_public_key(&session, handle)
             .map_err(call_failed("C_GetAttributeValue"))?
-            .ok_or_else(|| TokenKeyError::Unfit(place.key.clone()))?;
+            .ok_or_else(|| {
+                anyhow!("the key `{key_label}` can't approve: use an Ed25519 or P-256 key")
+            })?;
         Ok(Self { session, private, public, _module: module })
     }
 
@@ -115,7 +95,7 @@ impl TokenKey {
     }
 
     /// Signs a statement, and verifies the token's signature.
-    pub fn sign(&self, statement: &str) -> Result<Bytes, TokenKeyError> {
+    pub fn sign(&self, statement: &str) -> Result<Bytes> {
         let text = statement.as_bytes();
         let signed = match &self.public {
             EnrolledKey::Ed25519 { .. } => {
@@ -128,13 +108,12 @@ impl TokenKey {
             }
         };
         let signature = Bytes(signed.map_err(call_failed("C_Sign"))?);
-        let evidence =
-            strongroom_domain::approval_key::Evidence::Signature { signature: signature.clone() };
-        if self.public.verify(statement, &evidence) {
-            Ok(signature)
-        } else {
-            Err(TokenKeyError::Signature)
-        }
+        let evidence = Evidence::Signature { signature: signature.clone() };
+        ensure!(
+            self.public.verify(statement, &evidence),
+            "the token made a wrong signature: check the token and its library"
+        );
+        Ok(signature)
     }
 }
 
@@ -143,15 +122,15 @@ fn find_only_object(
     label: &str,
     class: ObjectClass,
     name: &'static str,
-) -> Result<ObjectHandle, TokenKeyError> {
+) -> Result<ObjectHandle> {
     let template = [Attribute::Class(class), Attribute::Label(label.as_bytes().to_vec())];
     let handles = session.find_objects(&template).map_err(call_failed("C_FindObjects"))?;
     match handles.as_slice() {
         [handle] => Ok(*handle),
-        several => {
-            let label = label.to_owned();
-            Err(TokenKeyError::Keys { class: name, label, count: several.len() })
-        }
+        several => bail!(
+            "{} {name} keys in the token have the label `{label}`: exactly one must have it",
+            several.len()
+        ),
     }
 }
 
@@ -196,9 +175,11 @@ fn unwrap_octet_string(der: &[u8]) -> Option<&[u8]> {
 
 #[cfg(test)]
 mod tests {
-    use std::{env, fs, path::Path, process::Command};
-
-    use strongroom_domain::approval_key::Evidence;
+    use std::{
+        env, fs,
+        path::{Path, PathBuf},
+        process::Command,
+    };
 
     use super::*;
 
@@ -260,10 +241,13 @@ mod tests {
         module.finalize().unwrap();
     }
 
-    fn open(token: &str, key: &str, pin: &str) -> Result<TokenKey, TokenKeyError> {
-        let token = token.to_owned();
-        let key = key.to_owned();
-        let place = TokenPlace { module: Path::new(MODULE).to_owned(), token, key };
+    fn open(token: &str, key: &str, pin: &str) -> Result<TokenKey> {
+        let place = Pkcs11KeyConfig {
+            module: MODULE.into(),
+            token_label: token.to_owned(),
+            key_label: key.to_owned(),
+            pin_file: PathBuf::new(),
+        };
         let pin_file = tempfile::NamedTempFile::new().unwrap();
         fs::write(pin_file.path(), format!("{pin}\n")).unwrap();
         let pin = strongroom_secrets::read_secret_text(pin_file.path()).unwrap();
@@ -320,7 +304,8 @@ mod tests {
         with_token("a_key_on_another_curve_is_refused", || {
             let secp256k1 = [0x06, 0x05, 0x2b, 0x81, 0x04, 0x00, 0x0a];
             generate("ann", &Mechanism::EccKeyPairGen, &secp256k1);
-            assert!(matches!(open("approvers", "ann", "123456"), Err(TokenKeyError::Unfit(_))));
+            let error = open("approvers", "ann", "123456").err().unwrap();
+            assert!(error.to_string().contains("can't approve"), "{error}");
         });
     }
 
@@ -330,7 +315,7 @@ mod tests {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
             let error = open("others", "ann", "123456").err().unwrap();
             assert!(!error.to_string().contains("123456"), "{error}");
-            assert!(matches!(error, TokenKeyError::Tokens { count: 0, .. }), "{error}");
+            assert!(error.to_string().contains("0 tokens have"), "{error}");
         });
     }
 
@@ -340,7 +325,7 @@ mod tests {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
             let error = open("approvers", "ben", "123456").err().unwrap();
             assert!(!error.to_string().contains("123456"), "{error}");
-            assert!(matches!(error, TokenKeyError::Keys { count: 0, .. }), "{error}");
+            assert!(error.to_string().contains("0 private keys"), "{error}");
         });
     }
 
@@ -350,12 +335,12 @@ mod tests {
             generate("ann", &Mechanism::EccKeyPairGen, &P256);
             let error = open("approvers", "ann", "000000").err().unwrap();
             assert!(!error.to_string().contains("000000"), "{error}");
-            assert!(matches!(error, TokenKeyError::Token { call: "C_Login", .. }), "{error}");
+            assert!(error.to_string().contains("failed at C_Login"), "{error}");
             // SoftHSM never locks, and would accept this PIN now. So the refusal shows that it
             // isn't tried.
             reset_pin("000000");
             let error = open("approvers", "ann", "000000").err().unwrap();
-            assert!(matches!(error, TokenKeyError::PinRefused { .. }), "{error}");
+            assert!(error.to_string().contains("refused this PIN before"), "{error}");
             fs::remove_file(record()).unwrap();
             signs(&open("approvers", "ann", "000000").unwrap());
         });

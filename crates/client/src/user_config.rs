@@ -7,24 +7,32 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, bail};
-use clap::Args;
+use clap::{Args, Subcommand};
 use serde::Deserialize;
 use strongroom_domain::PersonId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
 use crate::{
-    OpenApprovalKey, ServerClient,
-    approval_key::ApprovalKey,
-    cant_read,
-    token_key::{TokenKey, TokenPlace},
+    OpenApprovalKey, ServerClient, approval_key::ApprovalKey, cant_read, token_key::TokenKey,
+    wait_for,
 };
+use serde_json::{Value, json};
 
 // The option of each command that talks to a server, or signs.
 #[derive(Args)]
 pub struct UserConfigFile {
     /// Your configuration, which names the server, your API token and your key. Default: `~/.config/strongroom.toml`.
-    #[arg(long, value_name = "FILE")]
+    #[arg(long, global = true, value_name = "FILE")]
     pub config: Option<PathBuf>,
+}
+
+// A group of commands that all have that option.
+#[derive(Args)]
+pub struct WithUserConfig<C: Subcommand> {
+    #[command(flatten)]
+    pub config: UserConfigFile,
+    #[command(subcommand)]
+    pub command: C,
 }
 
 // The same option for a command whose `--config` is another file.
@@ -91,6 +99,21 @@ impl UserConfigFile {
     pub fn connect(&self) -> Result<ServerClient> {
         self.read()?.connect()
     }
+
+    /// Sends one request, and waits for the answer.
+    pub(crate) fn get(&self, path: &str) -> Result<Value> {
+        wait_for(self.connect()?.get(path))
+    }
+
+    /// Like [`Self::get`], for a change.
+    pub(crate) fn post(&self, path: &str, body: &Value) -> Result<Value> {
+        wait_for(self.connect()?.post(path, body))
+    }
+
+    /// Asks a quorum to decide about a subject.
+    pub fn propose(&self, subject: &Value) -> Result<Value> {
+        self.post("/proposals", &json!({ "subject": subject }))
+    }
 }
 
 impl ExtraUserConfigFile {
@@ -143,12 +166,7 @@ impl Pkcs11KeyConfig {
     fn open(&self) -> Result<TokenKey> {
         // Most tokens lock after a few wrong PINs, so a refused one isn't sent again.
         let refused = RefusedPin::new(RefusedPin::default_file(&self.pin_file), &self.token_label);
-        let place = TokenPlace {
-            module: self.module.clone(),
-            token: self.token_label.clone(),
-            key: self.key_label.clone(),
-        };
-        Ok(TokenKey::open(&place, &read_secret_text(&self.pin_file)?, &refused)?)
+        TokenKey::open(self, &read_secret_text(&self.pin_file)?, &refused)
     }
 }
 

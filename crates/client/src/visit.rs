@@ -10,7 +10,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::{Value, json};
 use strongroom_domain::{
@@ -24,7 +24,7 @@ use strongroom_signer_connection::{
     codes::{Content, Scan, check_size, show, until_enter},
 };
 
-use crate::{Say, ServerClient, UserConfigFile, cant_write, wait_for};
+use crate::{Say, UserConfigFile, cant_write, new_wallet::field, wait_for};
 
 /// A line on the medium ends once it has this many entries or bytes. A signer reads lines of up to 16 MiB.
 const MAX_BATCH_ENTRIES: usize = 512;
@@ -40,10 +40,7 @@ pub enum VisitCommand {
     Export(VisitExport),
     /// Send an offline signer's answers to the server. Scan its QR codes with a hand scanner, or pipe
     /// `zbarcam --raw` into this command.
-    Import {
-        #[command(flatten)]
-        config: UserConfigFile,
-    },
+    Import,
 }
 
 #[derive(Args)]
@@ -59,17 +56,15 @@ pub struct VisitExport {
     /// Begin after this entry. Default: after what the signer had read at its last recorded visit.
     #[arg(long)]
     pub after: Option<u64>,
-    #[command(flatten)]
-    config: UserConfigFile,
 }
 
 impl VisitCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::Export(export) => export.run(say),
-            Self::Import { config } => {
-                let visited: Value = serde_json::from_slice(&scan(Content::Ours)?)?;
-                say.json(&wait_for(async { config.connect()?.post("/visits", &visited).await })?)
+            Self::Export(export) => export.run(config, say),
+            Self::Import => {
+                let visited = serde_json::from_slice(&scan(Content::Ours)?)?;
+                say.json(&config.post("/visits", &visited)?)
             }
         }
     }
@@ -91,17 +86,17 @@ pub(super) fn scan(content: Content) -> Result<Vec<u8>> {
 }
 
 impl VisitExport {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
         let Some(folder) = &self.out else {
             check_size(Content::Ours, terminal_size())?;
             let mut data = Vec::new();
-            wait_for(self.write(Path::new("QR codes"), &mut data))?;
+            wait_for(self.write(config, Path::new("QR codes"), &mut data))?;
             return Ok(show((Content::Ours, &data), &mut io::stdout(), until_enter())?);
         };
         let path = folder.join(MEDIUM_FILE);
         let failed = |source| cant_write(&path, source);
         let mut out = BufWriter::new(File::create_new(&path).map_err(failed)?);
-        let written = wait_for(self.write(&path, &mut out))
+        let written = wait_for(self.write(config, &path, &mut out))
             .and_then(|entries| out.flush().map(|()| entries).map_err(failed));
         if written.is_err() {
             // Otherwise the next attempt would find an unfinished file, and refuse to replace it.
@@ -115,42 +110,45 @@ impl VisitExport {
     }
 
     /// Returns the number of entries.
-    async fn write(&self, path: &Path, out: &mut impl Write) -> Result<u64> {
-        let server_client = self.config.connect()?;
+    async fn write(
+        &self,
+        config: &UserConfigFile,
+        path: &Path,
+        out: &mut impl Write,
+    ) -> Result<u64> {
+        let server_client = config.connect()?;
         let after = self.after.map_or_else(String::new, |after| format!("&after={after}"));
         let path_and_query = format!("/signers/{}/visit?small={}{after}", self.signer, self.qr);
         let response = server_client.get(&path_and_query).await?;
-        let unexpected_answer = || {
-            anyhow!("the server's answer isn't what this program expects: use the server's version")
-        };
-        let after = response.get("after").and_then(Value::as_u64).ok_or_else(unexpected_answer)?;
-        let checkpoints =
-            response.get("checkpoints").and_then(Value::as_array).ok_or_else(unexpected_answer)?;
-        let due = checkpoints.iter().map(|text| {
-            let text = text.as_str()?;
+        let after = field(&response, "/after")?;
+        let checkpoints: Vec<String> = field(&response, "/checkpoints")?;
+        let due = checkpoints.into_iter().map(|text| {
             let note: Note = text.parse().ok()?;
             let checkpoint: Checkpoint = note.text().parse().ok()?;
-            Some((checkpoint.head().size, text.to_owned()))
+            Some((checkpoint.head().size, text))
         });
-        let due = due.collect::<Option<VecDeque<_>>>().ok_or_else(unexpected_answer)?;
+        let due = due
+            .collect::<Option<VecDeque<_>>>()
+            .context("the server sent a malformed checkpoint")?;
         let mut medium = Medium { out, due, entries: Vec::new(), bytes: 0, position: after };
-        let written = medium.fill(&server_client, unexpected_answer).await;
-        written.map_err(|error| match error {
-            FillError::Output(source) => cant_write(path, source),
-            FillError::Server(error) => error,
-        })?;
+        let failed = |error| cant_write(path, error);
+        medium.write_covered_checkpoints().map_err(failed)?;
+        while !medium.due.is_empty() {
+            let page =
+                server_client.get(&format!("/events?limit=500&after={}", medium.position)).await?;
+            let items: Vec<Value> = field(&page, "/items")?;
+            ensure!(!items.is_empty(), "the server's log ends before its last checkpoint");
+            for item in items {
+                if medium.due.is_empty() {
+                    break;
+                }
+                let entry = field(&item, "/entry")?;
+                medium
+                    .add(LogEntry { entry, payload: field(&item, "/payload")? })
+                    .map_err(failed)?;
+            }
+        }
         Ok(medium.position.saturating_sub(after))
-    }
-}
-
-enum FillError {
-    Output(io::Error),
-    Server(anyhow::Error),
-}
-
-impl From<io::Error> for FillError {
-    fn from(error: io::Error) -> Self {
-        Self::Output(error)
     }
 }
 
@@ -168,33 +166,6 @@ struct Medium<W> {
 }
 
 impl<W: Write> Medium<W> {
-    /// Writes entries up to the last checkpoint.
-    async fn fill(
-        &mut self,
-        server_client: &ServerClient,
-        unexpected_answer: impl Fn() -> anyhow::Error,
-    ) -> Result<(), FillError> {
-        self.write_covered_checkpoints()?;
-        while !self.due.is_empty() {
-            let page =
-                server_client.get(&format!("/events?limit=500&after={}", self.position)).await;
-            let page = page.map_err(FillError::Server)?;
-            let items = page.get("items").and_then(Value::as_array);
-            let items = items.filter(|items| !items.is_empty());
-            for item in items.ok_or_else(|| FillError::Server(unexpected_answer()))? {
-                let text = |name: &str| item.get(name)?.as_str().map(str::to_owned);
-                let entry = text("entry").zip(text("payload"));
-                let (entry, payload) =
-                    entry.ok_or_else(|| FillError::Server(unexpected_answer()))?;
-                self.add(LogEntry { entry, payload })?;
-                if self.due.is_empty() {
-                    break;
-                }
-            }
-        }
-        Ok(())
-    }
-
     fn add(&mut self, entry: LogEntry) -> io::Result<()> {
         let length = entry.entry.len().saturating_add(entry.payload.len());
         self.bytes = self.bytes.saturating_add(length);

@@ -1,30 +1,39 @@
 //! `strongroom wallet`: lists its commands, and proposes to replace one wallet, or all wallets of a signer.
 
-use std::{collections::BTreeMap, fmt::Display, path::PathBuf};
+use std::{collections::BTreeMap, path::PathBuf};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Amount, SignerId, WalletId};
 
-use crate::{Say, ServerClient, UserConfigFile, WalletDescriptor, cant_read, wait_for};
+use crate::{
+    Say, ServerClient, UserConfigFile,
+    new_wallet::{WalletNew, WalletPay, field},
+    read_json, wait_for,
+};
 
 #[derive(Subcommand)]
 pub enum WalletCommand {
     /// Propose a key, wait for its approval, and create a wallet, an account and a deposit address with it.
-    New(crate::WalletNew),
+    New(WalletNew),
     /// Ask for a withdrawal.
-    Pay(crate::WalletPay),
+    Pay(WalletPay),
     /// Propose to give up a wallet. Everything in it is sent to its successor.
     Rotate(WalletRotate),
     /// Propose this for every wallet whose key a signer holds.
     RotateAll(RotateAll),
     /// Print what other wallet software needs to watch or to recover a multisig wallet.
-    Descriptor(WalletDescriptor),
+    Descriptor {
+        /// The wallet's id.
+        wallet: WalletId,
+    },
 }
 
-#[derive(Args)]
+// Also an item in the plan of `rotate-all`.
+#[derive(Args, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub struct WalletRotate {
     /// The id of the wallet to give up.
     pub wallet: WalletId,
@@ -37,11 +46,10 @@ pub struct WalletRotate {
     /// The highest fee for one transaction, in the asset's smallest unit.
     #[arg(long)]
     pub fee_cap: Amount,
-    /// The highest total of all fees. Default: the server suggests one.
-    #[arg(long)]
-    pub fee_total: Option<Amount>,
-    #[command(flatten)]
-    config: UserConfigFile,
+    /// The highest total of all fees. With 0, the server suggests one.
+    #[arg(long, default_value = "0")]
+    #[serde(default)]
+    pub fee_total: Amount,
 }
 
 #[derive(Args)]
@@ -53,64 +61,37 @@ pub struct RotateAll {
     /// `"fee_total"`.
     #[arg(long)]
     pub plan: PathBuf,
-    #[command(flatten)]
-    config: UserConfigFile,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Planned {
-    wallet: WalletId,
-    successor: WalletId,
-    fees_from: AccountId,
-    fee_cap: Amount,
-    /// 0: the server suggests one.
-    #[serde(default)]
-    fee_total: Amount,
 }
 
 impl WalletCommand {
-    pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
         match self {
-            Self::New(wallet) => wait_for(wallet.create(say)),
-            Self::Pay(payment) => wait_for(payment.ask(say)),
-            Self::Rotate(rotation) => wait_for(rotation.ask(say)),
-            Self::RotateAll(rotation) => wait_for(rotation.ask(say)),
-            Self::Descriptor(descriptor) => descriptor.run(say),
+            Self::New(wallet) => wait_for(wallet.create(config, say)),
+            Self::Pay(payment) => wait_for(payment.ask(config, say)),
+            Self::Rotate(rotation) => say.json(&config.propose(&json!({ "rotate": rotation }))?),
+            Self::RotateAll(rotation) => wait_for(rotation.ask(config, say)),
+            Self::Descriptor { wallet } => {
+                say.json(&config.get(&format!("/wallets/{wallet}/descriptor"))?)
+            }
         }
-    }
-}
-
-impl WalletRotate {
-    async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
-        let planned = Planned {
-            wallet: self.wallet,
-            successor: self.successor,
-            fees_from: self.fees_from,
-            fee_cap: self.fee_cap,
-            fee_total: self.fee_total.unwrap_or_default(),
-        };
-        say.json(&planned.rotate(&self.config.connect()?).await?)
     }
 }
 
 impl RotateAll {
-    async fn ask(&self, say: &mut Say<'_>) -> Result<()> {
-        let wrong = |reason: String| cant_read(&self.plan, reason);
-        let text = std::fs::read(&self.plan).map_err(|error| wrong(error.to_string()))?;
-        let planned: Vec<Planned> =
-            serde_json::from_slice(&text).map_err(|error| wrong(error.to_string()))?;
+    async fn ask(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+        let planned: Vec<WalletRotate> = read_json(&self.plan)?;
         let planned: BTreeMap<_, _> =
             planned.into_iter().map(|rotation| (rotation.wallet, rotation)).collect();
-        let server = self.config.connect()?;
+        let server = config.connect()?;
         let wallets = wallets_of(&server, self.signer).await?;
         // A wallet that the plan forgets would stay with the signer's key, so nothing is proposed then.
-        let missing: Vec<_> = wallets.iter().filter(|id| !planned.contains_key(*id)).collect();
-        if !missing.is_empty() {
-            let names: Vec<_> = missing.iter().map(ToString::to_string).collect();
-            let reason = format!("the plan must also contain the wallets {}", names.join(", "));
-            return Err(not_all_proposed(reason));
-        }
+        let missing = wallets.iter().filter(|id| !planned.contains_key(*id));
+        let missing: Vec<_> = missing.map(ToString::to_string).collect();
+        ensure!(
+            missing.is_empty(),
+            "the plan must also contain the wallets {}",
+            missing.join(", ")
+        );
         if wallets.is_empty() {
             return say.json(&json!({ "wallets": wallets }));
         }
@@ -118,7 +99,7 @@ impl RotateAll {
         let mut refused = 0_usize;
         for rotation in wallets.iter().filter_map(|wallet| planned.get(wallet)) {
             let wallet = rotation.wallet;
-            match rotation.rotate(&server).await {
+            match server.post("/proposals", &json!({ "subject": { "rotate": rotation } })).await {
                 Ok(response) => say.json(&json!({ "wallet": wallet, "asked": response }))?,
                 Err(error) => {
                     refused = refused.saturating_add(1);
@@ -126,45 +107,31 @@ impl RotateAll {
                 }
             }
         }
-        if refused == 0 {
-            return Ok(());
-        }
-        let reason = format!(
-            "for {refused} of {} wallets, as said above. The same command asks again for what is \
-             not given up yet",
+        ensure!(
+            refused == 0,
+            "no rotation was proposed for {refused} of {} wallets, as said above. The same command asks \
+             again for what is not given up yet",
             wallets.len()
         );
-        Err(not_all_proposed(reason))
-    }
-}
-
-impl Planned {
-    async fn rotate(&self, server_client: &ServerClient) -> Result<Value> {
-        server_client.post("/proposals", &json!({ "subject": { "rotate": self } })).await
+        Ok(())
     }
 }
 
 /// Returns the wallets whose key the signer holds, and that aren't given up yet.
 async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Vec<WalletId>> {
-    let signer = signer.to_string();
     let mut wallets = Vec::new();
     let mut path = "/keys".to_owned();
     loop {
         let page = server_client.get(&path).await?;
-        let keys = page.get("items").and_then(Value::as_array);
-        for key in keys.into_iter().flatten() {
-            let holders = key.get("participants").and_then(Value::as_array);
-            let is_holder =
-                holders.is_some_and(|signers| signers.iter().any(|id| *id == signer.as_str()));
-            let is_retired = key.get("state").and_then(Value::as_str) == Some("retired");
-            let wallet = key.get("wallet").and_then(Value::as_str);
-            if let (true, false, Some(wallet)) = (is_holder, is_retired, wallet)
-                && !is_given_up(server_client, wallet).await?
-            {
-                let wallet = wallet.parse().map_err(|error| {
-                    not_all_proposed(format!("the server sent a wrong wallet id: {error}"))
-                })?;
-                wallets.push(wallet);
+        for key in field::<Vec<Value>>(&page, "/items")? {
+            let holders: Vec<Value> = field(&key, "/participants").unwrap_or_default();
+            let is_in_use = key.get("wallet").is_some_and(Value::is_string)
+                && field::<String>(&key, "/state")? != "retired";
+            if is_in_use && holders.contains(&json!(signer)) {
+                let wallet = field(&key, "/wallet")?;
+                if !is_given_up(server_client, wallet).await? {
+                    wallets.push(wallet);
+                }
             }
         }
         match page.get("next").and_then(Value::as_u64) {
@@ -175,11 +142,7 @@ async fn wallets_of(server_client: &ServerClient, signer: SignerId) -> Result<Ve
 }
 
 /// Whether a quorum has approved its rotation. Then the server empties it by itself.
-async fn is_given_up(server_client: &ServerClient, wallet: &str) -> Result<bool> {
+async fn is_given_up(server_client: &ServerClient, wallet: WalletId) -> Result<bool> {
     let detail = server_client.get(&format!("/wallets/{wallet}")).await?;
     Ok(detail.pointer("/wallet/successor").is_some_and(Value::is_string))
-}
-
-fn not_all_proposed(reason: impl Display) -> anyhow::Error {
-    anyhow!("not all rotations were proposed: {reason}")
 }

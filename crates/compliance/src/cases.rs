@@ -5,9 +5,9 @@
 //! list of the cases that they were ever assigned to. It names no client, because it stays when a client is erased.
 
 use crate::{
-    journal::{Noted, note},
-    private::{GENERAL, Kind, Record, RecordHead, Store, StoreError},
-    travel::Ids,
+    Desk,
+    journal::{NOBODY, Noted},
+    private::{GENERAL, Kind, Record, StoreError},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -24,7 +24,7 @@ pub struct Entry {
     /// them.
     pub case: Uuid,
     pub person: PersonId,
-    pub what: CaseEvent,
+    pub event: CaseEvent,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -62,8 +62,7 @@ pub struct Case {
 
 /// The cases that one person can see. All methods block the thread, because they use the disk.
 pub struct Cases<'a> {
-    pub store: &'a Store,
-    pub ids: &'a Ids,
+    pub desk: &'a Desk,
     pub person: PersonId,
     pub now: Timestamp,
 }
@@ -94,34 +93,32 @@ impl Cases<'_> {
     ) -> Result<(), StoreError> {
         for person in people {
             // A list stays when a client is erased. So it must not name the client, and is stored under no client's id.
-            let record = Record::json(
-                self.ids.cases(*person),
-                Purpose::Case,
-                Kind::Journal,
-                self.now,
-                &(case, first_record),
-            )?;
-            self.store.add(ClientId(Uuid::nil()), &record, self.now)?;
+            let list = self.desk.ids.cases(*person);
+            let line = (case, first_record);
+            let record = Record::json(list, Purpose::Case, Kind::Journal, self.now, &line)?;
+            self.desk.store.add(NOBODY, &record, self.now)?;
         }
         Ok(())
     }
 
     /// Stores an entry of a case, and notes that in the journal.
-    fn record(&self, client: ClientId, case: Uuid, what: CaseEvent) -> Result<Digest, StoreError> {
-        let entry = Entry { case, person: self.person, what };
+    fn record(&self, client: ClientId, case: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
+        let entry = Entry { case, person: self.person, event };
         // The entry is erased together with the client's identity.
         let record = Record::json(client.into(), Purpose::Case, Kind::Case, self.now, &entry)?;
-        let commitment = self.store.add(client, &record, self.now)?;
-        note(self.store, self.ids, &Noted::Case(commitment), self.now)?;
+        let commitment = self.desk.store.add(client, &record, self.now)?;
+        self.desk.note(&Noted::Case(commitment), self.now)?;
         Ok(commitment)
     }
 
     /// Returns the cases that this person was ever assigned to, each with its client. Erased ones are left out.
     fn clients_by_case(&self) -> Result<BTreeMap<Uuid, ClientId>, StoreError> {
         let mut clients = BTreeMap::new();
-        for (_, record) in self.store.records(self.ids.cases(self.person), Purpose::Case)? {
+        for (_, record) in
+            self.desk.store.records(self.desk.ids.cases(self.person), Purpose::Case)?
+        {
             let (case, commitment) = record.read::<(Uuid, Digest)>()?;
-            if let Some(first_record) = self.store.find(commitment)? {
+            if let Some(first_record) = self.desk.store.find(commitment)? {
                 clients.insert(case, ClientId(first_record.head.subject.0));
             }
         }
@@ -130,26 +127,16 @@ impl Cases<'_> {
 
     /// Reads a case without noting that in the journal. Returns `None` if this person isn't assigned to it any more.
     fn load(&self, id: Uuid, client: ClientId) -> Result<Option<Case>, StoreError> {
-        let mut entries = Vec::new();
-        let records = self.store.records_about(client.into(), Purpose::Case, GENERAL)?.into_iter();
-        // The same place has notes about disclosures of a case's records to authorities.
-        for (commitment, record) in records.filter(|(_, record)| record.head.kind == Kind::Case) {
-            let entry: Entry = record.read()?;
-            if entry.case == id {
-                entries.push((record.head.at, commitment, entry));
-            }
-        }
-        entries.sort_by_key(|(at, commitment, _)| (*at, *commitment));
-        let assigned = entries.iter().rev().find_map(|(_, _, entry)| match &entry.what {
-            CaseEvent::Assigned(people) => Some(people.clone()),
-            CaseEvent::Noted(_)
-            | CaseEvent::Attached { .. }
-            | CaseEvent::Stopped(_)
-            | CaseEvent::Reported { .. }
-            | CaseEvent::Closed(_) => None,
+        let stored =
+            self.desk.store.contents::<Entry>(client.into(), Purpose::Case, GENERAL, Kind::Case)?;
+        let own = stored.into_iter().filter(|(.., entry)| entry.case == id);
+        let entries: Vec<_> = own.map(|(commitment, at, entry)| (at, commitment, entry)).collect();
+        let assigned = entries.iter().rev().find_map(|(_, _, entry)| {
+            let CaseEvent::Assigned(people) = &entry.event else { return None };
+            Some(people.clone())
         });
         let is_closed =
-            entries.iter().any(|(.., entry)| matches!(entry.what, CaseEvent::Closed(_)));
+            entries.iter().any(|(.., entry)| matches!(entry.event, CaseEvent::Closed(_)));
         let people = assigned.filter(|people| people.contains(&self.person));
         Ok(people.map(|people| Case { id, client, people, is_closed, entries }))
     }
@@ -164,10 +151,7 @@ impl Cases<'_> {
     pub fn read(&self, id: Uuid) -> Result<Case, StoreError> {
         let Some(client) = self.clients_by_case()?.get(&id).copied() else { return no_such_case() };
         let Some(case) = self.load(id, client)? else { return no_such_case() };
-        let reader = self.person;
-        let what = format!("case {id}");
-        let purpose = Purpose::Case;
-        note(self.store, self.ids, &Noted::Read { person: reader, what, purpose }, self.now)?;
+        self.desk.note_read(self.person, format!("case {id}"), Purpose::Case)?;
         Ok(case)
     }
 
@@ -181,9 +165,9 @@ impl Cases<'_> {
     }
 
     /// Adds an event to a case. Returns the commitment of its record.
-    pub fn add(&self, id: Uuid, what: CaseEvent) -> Result<Digest, StoreError> {
+    pub fn add(&self, id: Uuid, event: CaseEvent) -> Result<Digest, StoreError> {
         let case = self.read_open(id)?;
-        if let CaseEvent::Assigned(people) = &what {
+        if let CaseEvent::Assigned(people) = &event {
             let Some((_, first_record, _)) = case.entries.first().filter(|_| !people.is_empty())
             else {
                 return Err(StoreError::Refused("somebody must see the case".to_owned()));
@@ -193,25 +177,17 @@ impl Cases<'_> {
             let new_people: BTreeSet<_> = people.difference(&case.people).copied().collect();
             self.list_for(&new_people, id, *first_record)?;
         }
-        self.record(case.client, id, what)
+        self.record(case.client, id, event)
     }
 
     /// Adds a file to a case. A client who asks for their data doesn't get it.
     pub fn attach(&self, id: Uuid, file: &str, content: Vec<u8>) -> Result<Digest, StoreError> {
         let client = self.read_open(id)?.client;
-        let subject = client.into();
-        let purpose = Purpose::Case;
-        let file = file.to_owned();
-        let head = RecordHead {
-            subject,
-            purpose,
-            kind: Kind::Document,
-            at: self.now,
-            file: Some(file.clone()),
-            machine: None,
-        };
-        let document = self.store.add(client, &Record { head, content }, self.now)?;
-        self.record(client, id, CaseEvent::Attached { file, document })
+        let mut record =
+            Record::new(client.into(), Purpose::Case, Kind::Document, self.now, content);
+        record.head.file = Some(file.to_owned());
+        let document = self.desk.store.add(client, &record, self.now)?;
+        self.record(client, id, CaseEvent::Attached { file: file.to_owned(), document })
     }
 }
 
@@ -232,8 +208,8 @@ mod tests {
     #[test]
     fn only_those_who_are_assigned_to_a_case_see_it() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
-        let cases_of = |person| Cases { store: &store, ids: &ids, person, now };
+        let (_, desk, now) = store(folder.path());
+        let cases_of = |person| Cases { desk: &desk, person, now };
         let case = cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         let unknown = cases_of(OTHER).read(Uuid::nil()).unwrap_err().to_string();
         assert_eq!(cases_of(OTHER).read(case).unwrap_err().to_string(), unknown);
@@ -254,8 +230,8 @@ mod tests {
     #[test]
     fn each_person_reads_only_their_own_cases() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
-        let cases_of = |person| Cases { store: &store, ids: &ids, person, now };
+        let (_, desk, now) = store(folder.path());
+        let cases_of = |person| Cases { desk: &desk, person, now };
         for _ in 0..3 {
             cases_of(OFFICER).open(CLIENT, "pays in circles").unwrap();
         }
@@ -267,8 +243,8 @@ mod tests {
     #[test]
     fn a_case_can_be_read_after_an_authority_got_a_record_of_it() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
-        let cases = Cases { store: &store, ids: &ids, person: OFFICER, now };
+        let (store, desk, now) = store(folder.path());
+        let cases = Cases { desk: &desk, person: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         let records = cases.read(case).unwrap().entries.into_iter().map(|(_, record, _)| record);
         let to = Recipient { to: "the police", reason: "a court order", is_secret: true };
@@ -280,14 +256,14 @@ mod tests {
     #[test]
     fn nothing_names_an_erased_client_who_had_a_case() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
-        let cases = Cases { store: &store, ids: &ids, person: OFFICER, now };
+        let (store, desk, now) = store(folder.path());
+        let cases = Cases { desk: &desk, person: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         assert_eq!(cases.read(case).unwrap().client, CLIENT);
         store.erase(CLIENT.into(), Purpose::Identity, now).unwrap();
         assert_eq!(cases.all().unwrap(), []);
         assert!(cases.read(case).is_err());
-        for (_, record) in store.records(ids.cases(OFFICER), Purpose::Case).unwrap() {
+        for (_, record) in store.records(desk.ids.cases(OFFICER), Purpose::Case).unwrap() {
             let text = String::from_utf8(record.content).unwrap();
             assert!(!text.contains(&CLIENT.to_string()), "{text}");
         }
@@ -296,7 +272,7 @@ mod tests {
     #[test]
     fn a_client_who_asks_for_their_data_learns_nothing_of_a_case() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
+        let (store, desk, now) = store(folder.path());
         let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
         let record =
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
@@ -309,7 +285,7 @@ mod tests {
         };
         let before = export("before");
         let around = store.of_client(CLIENT).unwrap();
-        let cases = Cases { store: &store, ids: &ids, person: OFFICER, now };
+        let cases = Cases { desk: &desk, person: OFFICER, now };
         let case = cases.open(CLIENT, "pays in circles").unwrap();
         cases.attach(case, "letter.pdf", b"a letter of the police".to_vec()).unwrap();
         assert_eq!(export("after"), before);
@@ -319,7 +295,7 @@ mod tests {
     #[test]
     fn an_authority_gets_reasons_and_legal_holds_but_no_other_case() {
         let folder = tempfile::tempdir().unwrap();
-        let (store, ids, now) = store(folder.path());
+        let (store, desk, now) = store(folder.path());
         let law = "an order of the court".to_owned();
         let legal_hold = Hold { law: law.clone(), until: now.plus_seconds(1) };
         let reason = json!({ "reason": "we know the payee", "author": OFFICER });
@@ -329,7 +305,7 @@ mod tests {
         ] {
             store.add(CLIENT, &record, now).unwrap();
         }
-        let cases = Cases { store: &store, ids: &ids, person: OTHER, now };
+        let cases = Cases { desk: &desk, person: OTHER, now };
         cases.open(CLIENT, "uses many names").unwrap();
         let own = folder.path().join("own");
         let theirs = folder.path().join("theirs");

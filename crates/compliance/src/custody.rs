@@ -6,8 +6,8 @@
 
 use crate::{
     copy::LogCopy,
+    payment::is_open,
     reviews::{Reviews, first_open},
-    screening::is_open,
     travel::Ids,
 };
 use futures::{FutureExt as _, future::BoxFuture};
@@ -16,7 +16,6 @@ use std::{
     collections::BTreeMap,
     ops::Deref,
     path::{Path, PathBuf},
-    pin::pin,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -27,7 +26,7 @@ use std::{
 use strongroom_domain::{
     Bytes, ClearanceStatus, ClientId, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
     charter::Signed,
-    clearance::{About, Answered, Author, Check, Party, Proof, Verdict},
+    clearance::{About, Answered, Author, Check, Party, Verdict},
     clearance_status,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
@@ -38,17 +37,12 @@ use strongroom_domain::{
 use strongroom_job_worker::{Log, StepError, Wake};
 use strongroom_node_clients::ReadState;
 use strongroom_replay::Finding;
-use strongroom_verified_log::{
-    AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog, unreadable,
-};
+use strongroom_verified_log::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use tokio::{
     sync::{broadcast, watch},
     time::timeout,
 };
 use uuid::Uuid;
-
-/// Entries that a job may be late by before it looks at all of its items instead.
-const MAX_WAITING_EVENTS: usize = 16_384;
 
 /// How long an answer counts, in seconds. Jobs give it again before a transfer is signed later.
 pub(crate) const ANSWER_VALIDITY_S: u64 = 86_400;
@@ -73,9 +67,8 @@ pub struct Settings {
 }
 
 /// Verifies the copy of the log, which can take minutes, and returns its state. For commands.
-pub fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, Finding> {
-    let copy = LogCopy::open(&data.join("log.db"), broadcast::Sender::new(1))?;
-    Ok(Follower::open(copy, genesis)?.verified_log())
+pub(crate) fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, Finding> {
+    Ok(Follower::open(LogCopy::open(data)?, genesis)?.verified_log())
 }
 
 /// The verified log, and requests to the custody server.
@@ -83,17 +76,6 @@ pub fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, Finding> {
 /// `dyn` hides the parts from the compiler, which otherwise looks at all of them for each route.
 #[derive(Clone)]
 pub struct Custody(Arc<dyn Deref<Target = CustodyParts> + Send + Sync>);
-
-/// An answer that this server hasn't signed yet.
-struct NewAnswer {
-    about: About,
-    check: Check,
-    answer: Verdict,
-    /// The commitment to the evidence.
-    record: Option<Digest>,
-    /// Shows that an address is the client's own.
-    proof: Option<Proof>,
-}
 
 struct CustodyParts {
     log: VerifiedLog,
@@ -112,19 +94,19 @@ impl Custody {
     /// Verifies the copy that is here, which can take minutes, and then follows the custody server.
     pub fn open(settings: Settings) -> Result<Self, Finding> {
         let Settings { data, server, genesis, machine, sign } = settings;
-        let streams = broadcast::Sender::new(MAX_WAITING_EVENTS);
-        let copy = LogCopy::open(&data.join("log.db"), streams.clone())?;
-        let is_complete = copy.is_complete();
+        let copy = LogCopy::open(&data)?;
+        let streams = copy.streams.clone();
+        let is_complete = Arc::clone(&copy.is_complete);
         let mut follower = Follower::open(copy, genesis)?;
         // Each runtime needs connections of its own.
         let new_client = || {
             let identity = Identity::Machine { id: machine, sign: Arc::clone(&sign) };
-            Client::new(&server, identity).map_err(unreadable)
+            Client::new(&server, identity).map_err(Finding::unreadable)
         };
         let log = follower.verified_log();
         let client = new_client()?;
         let feed = new_client()?;
-        let ids = Ids::open(&data).map_err(|error| unreadable(error.to_string()))?;
+        let ids = Ids::open(&data).map_err(Finding::unreadable)?;
         let reviews = Reviews::new(&data, ids);
         let (stop, stopped) = watch::channel(None);
         let follow = move || {
@@ -133,7 +115,7 @@ impl Custody {
             stop.send_replace(Some(format!("the log is wrong: {finding}")));
         };
         let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
-        following.map_err(|error| unreadable(error.to_string()))?;
+        following.map_err(Finding::unreadable)?;
         let parts =
             CustodyParts { log, client, machine, sign, reviews, streams, is_complete, stopped };
         Ok(Self(Arc::new(Box::new(parts))))
@@ -148,7 +130,7 @@ impl Custody {
             let reason = self.0.stopped.borrow().clone();
             let reason = reason.or_else(|| is_gone.then(|| NOBODY_FOLLOWS.to_owned()));
             if let Some(reason) = reason {
-                return Err(unreadable(reason));
+                return Err(Finding::unreadable(reason));
             }
             thread::sleep(POLL_INTERVAL);
         }
@@ -198,8 +180,7 @@ impl Custody {
         if answer != Verdict::Clear {
             return Ok(answer);
         }
-        let is_reviewed = self.0.reviews.is_added_or_sampled(&self.0.log, about, check);
-        let is_reviewed = is_reviewed.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let is_reviewed = self.0.reviews.is_added_or_sampled(&self.0.log, about, check)?;
         Ok(if is_reviewed { Verdict::Waiting(Party::People) } else { answer })
     }
 
@@ -217,8 +198,7 @@ impl Custody {
             return Err(StepError::Failed(reason.to_owned()));
         };
         // From now on, `apply_reviews` lets the check wait for officers instead of clearing the payment.
-        let added = self.0.reviews.add(&about, &check);
-        added.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        self.0.reviews.add(&about, &check)?;
         let now = self.now();
         let (is_clear, record) = self.read(|state| {
             let is_clear = match clearance_status(state, &about, now) {
@@ -248,55 +228,31 @@ impl Custody {
         until: Timestamp,
     ) -> Result<(), StepError> {
         let answer = self.apply_reviews(&about, &check, answer)?;
-        let new = NewAnswer { about, check, answer, record, proof: None };
-        self.record_answer(new, until).await
+        let author = Author::Server { until, signed: self.unsigned()?.1 };
+        self.record_answer(Answered { about, check, answer, record, proof: None, author }).await
     }
 
-    /// Has recorded that a client has proven that an address is their own.
-    pub(crate) async fn own(
-        &self,
-        about: About,
-        proof: Proof,
-        record: Digest,
-        until: Timestamp,
-    ) -> Result<(), StepError> {
-        let new = NewAnswer {
-            about,
-            check: Check::Ownership,
-            answer: Verdict::Clear,
-            record: Some(record),
-            proof: Some(proof),
-        };
-        self.record_answer(new, until).await
-    }
-
-    async fn record_answer(&self, new: NewAnswer, until: Timestamp) -> Result<(), StepError> {
-        let NewAnswer { about, check, answer, record, proof } = new;
-        let author = |signed| Author::Server { until, signed };
-        let (log, unsigned) = self.unsigned()?;
-        let answered =
-            Answered { about, check, answer, record, proof, author: author(unsigned.clone()) };
+    /// Signs an answer whose author lacks the signature, and has it recorded.
+    pub(crate) async fn record_answer(&self, mut answered: Answered) -> Result<(), StepError> {
+        let (log, _) = self.unsigned()?;
         let text = self.read(|state| statement::clearance(state, log, &answered));
-        let signed = self.sign(&unsigned, &text)?;
-        let answered = Answered { author: author(signed), ..answered };
+        if let Author::Server { signed, .. } = &mut answered.author {
+            *signed = self.sign(signed, &text)?;
+        }
         self.record("/api/v1/clearances", &json!({ "answered": answered })).await
     }
 
     /// Signs what was read of a list, and has it recorded. `read` is without a signature.
     pub(crate) async fn read_list(&self, read: ListRead) -> Result<(), StepError> {
-        let (log, unsigned) = self.unsigned()?;
-        let read = ListRead { signed: unsigned.clone(), ..read };
-        let signed = self.sign(&unsigned, &statement::list_read(log, &read))?;
+        let (log, _) = self.unsigned()?;
+        let signed = self.sign(&read.signed, &statement::list_read(log, &read))?;
         self.record("/api/v1/lists", &json!({ "read": ListRead { signed, ..read } })).await
     }
 
-    /// Signs what was done with personal data, and has it recorded.
+    /// Signs what was done with personal data, and has it recorded. `done` is without a signature.
     pub(crate) async fn record_subject(&self, done: subjects::Command) -> Result<(), StepError> {
-        let (log, unsigned) = self.unsigned()?;
-        // The event names the time when it was done.
-        let unsigned = Signed { at: done.signed().at, ..unsigned };
-        let done = done.with(unsigned.clone());
-        let signed = self.sign(&unsigned, &statement::personal_data(log, &done))?;
+        let (log, _) = self.unsigned()?;
+        let signed = self.sign(done.signed(), &statement::personal_data(log, &done))?;
         self.record("/api/v1/erasures", &json!({ "done": done.with(signed) })).await
     }
 
@@ -304,14 +260,14 @@ impl Custody {
     pub(crate) async fn admit(
         &self,
         client: ClientId,
-        standing: ClientStatus,
+        status: ClientStatus,
     ) -> Result<(), StepError> {
         let (log, unsigned) = self.unsigned()?;
         let author = clients::Author::Server(unsigned.clone());
-        let set = ClientStatusSet { client, standing, record: None, author };
-        let signed = self.sign(&unsigned, &statement::standing(log, &set))?;
-        let body = json!({ "client": client, "standing": set.standing, "signed": signed });
-        self.record("/api/v1/standings", &body).await
+        let set = ClientStatusSet { client, status, record: None, author };
+        let signed = self.sign(&unsigned, &statement::client_status(log, &set))?;
+        let body = json!({ "client": client, "status": set.status, "signed": signed });
+        self.record("/api/v1/client-statuses", &body).await
     }
 
     /// This program's id in the charter.
@@ -405,15 +361,12 @@ impl Log for Custody {
         let mut streams = self.0.streams.subscribe();
         let mut stopped = self.0.stopped.clone();
         let follow = async move {
-            let mut stopped = pin!(async move {
-                let reason = stopped.wait_for(Option::is_some).await;
-                reason.ok().and_then(|reason| reason.clone())
-            });
             loop {
                 tokio::select! {
                     // Jobs that miss an entry look at all of their items within a minute.
                     stream = streams.recv() => if let Ok(stream) = stream { wake(stream) },
-                    reason = stopped.as_mut() => {
+                    reason = stopped.wait_for(Option::is_some) => {
+                        let reason = reason.ok().and_then(|reason| reason.clone());
                         return reason.unwrap_or_else(|| NOBODY_FOLLOWS.to_owned());
                     }
                 }

@@ -5,7 +5,6 @@
 
 use std::{
     net::SocketAddr,
-    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
@@ -29,18 +28,19 @@ use strongroom_api::{
 use strongroom_chains::parse_address;
 use strongroom_domain::{
     ClientId, Digest, PersonId, Refusal, Rule, SubjectId, TransferId, charter::Role,
-    clearance::About, clients::ClientStatus, subjects::Purpose,
+    clearance::About, subjects::Purpose,
 };
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};
 use uuid::Uuid;
 
 use crate::{
-    Custody, NameItem, compare_names,
-    journal::{Noted, note},
-    names::rules,
+    Custody, Desk, NameItem,
+    journal::Noted,
+    names::{compare_names, rules},
     people,
-    private::{GENERAL, Kind, Person, Record, Store},
-    travel::{Holder, Ids, Message, PayeeRequest, Task},
+    private::{GENERAL, Kind, Person, Record},
+    travel::{Holder, Message, PayeeRequest, Task},
+    upkeep::left_at,
 };
 
 /// The longest time that a request waits for the log: for a new client, and again for the client's admission.
@@ -56,10 +56,7 @@ static STORING: Mutex<()> = Mutex::new(());
 pub struct Intake {
     pub entrance: Entrance,
     pub custody: Custody,
-    pub store: Arc<Store>,
-    pub ids: Arc<Ids>,
-    /// This server's folder.
-    pub folder: PathBuf,
+    pub desk: Desk,
     /// Wakes the job that compares names.
     pub new_names: UnboundedSender<NameItem>,
     /// Wakes the job of the travel rule, if it runs.
@@ -142,7 +139,7 @@ impl Intake {
             .route("/api/v1/clients/{id}/person", post(store_person))
             .route("/api/v1/clients/{id}/payees", post(store_payee))
             .method_not_allowed_fallback(|| async { Problem(Failure::Method) })
-            .layer(middleware::from_fn_with_state(Limits::default().request_seconds, time))
+            .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
             .with_state(Arc::new(self))
     }
 
@@ -164,7 +161,7 @@ impl Intake {
         let caller = caller?;
         rates.take(&caller)?;
         require_right(&caller, operation)?;
-        let body = axum::body::to_bytes(body, Limits::default().body_bytes).await;
+        let body = axum::body::to_bytes(body, Limits::default().max_body_bytes).await;
         let body = body.map_err(|_too_long| Failure::TooLarge)?;
         check_digest(&parts.headers, &body).map_err(Failure::RequestSignature)?;
         // The error can quote the body, so only the caller gets it.
@@ -203,8 +200,7 @@ impl Intake {
                 });
             }
         }
-        let standing = self.custody.read(|state| state.clients.standing(client).cloned());
-        if let Some(ClientStatus::Closed { since }) = standing {
+        if let Some(since) = self.custody.read(|state| left_at(state, client)) {
             let reason = format!("client {client} left at {since}");
             return Err(Refusal::new(Rule::ClientInactive, reason).into());
         }
@@ -214,7 +210,7 @@ impl Intake {
     fn add_person(&self, parties: RequestParties, person: &Person) -> Result<Digest, Failure> {
         let subject = SubjectId::from(parties.client);
         let record = Record::json(subject, Purpose::Identity, Kind::Person, clock::now(), person)?;
-        let earlier = self.store.records_about(subject, Purpose::Identity, GENERAL)?;
+        let earlier = self.desk.store.records_about(subject, Purpose::Identity, GENERAL)?;
         let repeated = earlier
             .iter()
             .find(|(_, stored)| stored.head.machine.is_some() && stored.content == record.content);
@@ -222,24 +218,24 @@ impl Intake {
             *commitment
         } else {
             // Owners count too: if one is like a listed person, a harmless name must not get the client admitted.
-            for subject in self.store.of_client(parties.client)? {
-                if !people(&self.store, subject)?.0.is_empty() {
+            for subject in self.desk.store.of_client(parties.client)? {
+                if !people(&self.desk.store, subject)?.0.is_empty() {
                     return Err(stored_already("data add"));
                 }
             }
             self.add(parties, record)?
         };
         // Also for a repeated request, because the server may have crashed before this step.
-        compare_names(&self.folder, subject)?;
+        compare_names(&self.desk, subject)?;
         Ok(commitment)
     }
 
     fn add_payee(&self, parties: RequestParties, request: PayeeRequest) -> Result<Digest, Failure> {
-        let payee = request.payee(&self.store, parties.client)?;
-        let mailbox = self.ids.payee(parties.client, payee.network, &payee.address);
+        let payee = request.payee(&self.desk.store, parties.client)?;
+        let mailbox = self.desk.ids.payee(parties.client, payee.network, &payee.address);
         let mut is_first = true;
         for (commitment, record) in
-            self.store.records_about(mailbox, Purpose::TravelRule, GENERAL)?
+            self.desk.store.records_about(mailbox, Purpose::TravelRule, GENERAL)?
         {
             if record.head.kind == Kind::Message
                 && let Message::Payee(stored) = record.read::<Message>()?
@@ -272,8 +268,8 @@ impl Intake {
         }
         record.head.machine = Some(machine);
         // The journal comes first, so that a crash hides nothing.
-        note(&self.store, &self.ids, &Noted::Stored { machine, subject, purpose }, record.head.at)?;
-        Ok(self.store.add(client, &record, record.head.at)?)
+        self.desk.note(&Noted::Stored { machine, subject, purpose }, record.head.at)?;
+        Ok(self.desk.store.add(client, &record, record.head.at)?)
     }
 
     /// Returns `true` if the client has a class, or needs none. Waits briefly if this server can admit clients, because a payout

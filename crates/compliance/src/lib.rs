@@ -35,6 +35,7 @@
 //! - [`Custody`]: the verified log, and what this server can have recorded in it.
 //! - [`Lists`]: reads sanctions lists. It is a job of the [worker](strongroom_job_worker), like all
 //!   that this server does by itself.
+//! - [`Desk`]: everything else that it stores.
 //! - [`private::Store`]: personal data, and how it is erased.
 //! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
@@ -49,12 +50,14 @@ pub mod cases;
 mod command;
 mod copy;
 mod custody;
+mod desk;
 mod intake;
 pub mod journal;
 mod lists;
 mod names;
 pub mod observer;
 mod pages;
+mod payment;
 pub mod private;
 mod reviews;
 pub mod screening;
@@ -63,11 +66,10 @@ pub mod travel;
 mod upkeep;
 
 pub use command::{ComplianceCommand, ObserveCommand};
-pub use copy::entries_of;
-pub use custody::{Custody, Settings, read_copy};
+pub use custody::{Custody, Settings};
+pub use desk::Desk;
 pub use intake::Intake;
-pub use lists::{ImportError, Lists, import};
-pub use names::{Match, NameIndex, NameItem, NameWatch, compare_names, compare_next, people};
-pub use reviews::{for_officers, open_payments};
-pub use strongroom_verified_log::VerifiedLog;
-pub use upkeep::{PersonalDataJob, backup_was_tested, kept_until, request_erasure};
+pub use lists::Lists;
+pub use names::{Match, NameIndex, NameItem, NameWatch, compare_next, people};
+pub use reviews::for_officers;
+pub use upkeep::{PersonalDataJob, UpkeepProgress};

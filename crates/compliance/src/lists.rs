@@ -1,13 +1,15 @@
 //! Reads the sanctions lists that the policy needs, daily and whenever somebody imports a file. Signers then
 //! refuse to pay what they name.
 
-use crate::Custody;
+use crate::{Custody, names::rules};
+use anyhow::{Context as _, anyhow, ensure};
 use std::{
     collections::BTreeSet,
     fs,
     path::{Path, PathBuf},
     time::Duration,
 };
+use strongroom_client::read_body;
 use strongroom_domain::{
     Address, State, Stream, Timestamp,
     charter::Role,
@@ -16,7 +18,7 @@ use strongroom_domain::{
 };
 use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};
 use strongroom_sanctions_lists::{File, SOURCES, Source};
-use strongroom_secrets::{DurableFileError, Existing, write_durably};
+use strongroom_secrets::{Existing, write_durably};
 
 /// How often a list is read at least.
 const READ_INTERVAL_S: u64 = 86_400;
@@ -34,31 +36,26 @@ pub struct Lists {
     pub download: Option<reqwest::Client>,
 }
 
-/// Why a file isn't imported. The last one stays in force.
-#[derive(Debug, thiserror::Error)]
-pub enum ImportError {
-    #[error("there is no such list: write one of {}", SOURCES.each_ref().map(|source| source.list).join(", "))]
-    Unknown,
-    #[error("the file can't be used: {0}")]
-    InvalidFile(#[from] strongroom_sanctions_lists::InvalidFile),
-    #[error(transparent)]
-    Write(#[from] DurableFileError),
-}
-
 /// Puts a list's file where the running server reads it within a minute. Returns what it says.
-pub fn import(folder: &Path, list: &str, bytes: &[u8]) -> Result<File, ImportError> {
-    let source = Source::of(list).ok_or(ImportError::Unknown)?;
-    let file = source.read(bytes)?;
+pub(crate) fn import(folder: &Path, list: &str, bytes: &[u8]) -> anyhow::Result<File> {
+    let lists = SOURCES.each_ref().map(|source| source.list).join(", ");
+    let source =
+        Source::of(list).ok_or_else(|| anyhow!("there is no such list: write one of {lists}"))?;
+    // If this fails, the last file stays in force.
+    let file = source.read(bytes).map_err(|error| anyhow!("the file can't be used: {error}"))?;
     write_durably(&folder.join(source.list), bytes, Existing::Replace)?;
     Ok(file)
 }
 
 /// What the policy demands, and when this list was last read completely.
 fn rules_and_reading(state: &State, list: &Label) -> Option<(ListRules, Option<Timestamp>)> {
-    let policy = &state.charter.in_force().ok()?.policy;
-    let rules = &policy.compliance.as_ref()?.lists;
+    let rules = &rules(state)?.lists;
     let read_at = state.lists.known().get(list).and_then(|last_read| last_read.complete_at);
     rules.need.contains(list).then(|| (rules.clone(), read_at))
+}
+
+pub(crate) fn needed_lists(state: &State) -> Vec<Label> {
+    rules(state).into_iter().flat_map(|rules| rules.lists.need.iter().cloned()).collect()
 }
 
 impl Job for Lists {
@@ -69,14 +66,7 @@ impl Job for Lists {
     type Memory = ();
 
     fn items(&self) -> Vec<Label> {
-        self.custody.read(|state| {
-            let rules = state
-                .charter
-                .in_force()
-                .ok()
-                .and_then(|charter| charter.policy.compliance.as_ref());
-            rules.into_iter().flat_map(|rules| rules.lists.need.iter().cloned()).collect()
-        })
+        self.custody.read(needed_lists)
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Label> {
@@ -111,9 +101,8 @@ impl Job for Lists {
             file_time.is_some_and(|file_time| read_at.is_none_or(|read_at| file_time > read_at));
         if let Some(due) = due.filter(|due| now < *due && !is_new) {
             // It looks for a new file every minute.
-            return Ok(Next::Wait(Wait::new(format!(
-                "the next reading of the list {list}, at {due}"
-            ))));
+            let reason = format!("the next reading of the list {list}, at {due}");
+            return Ok(Next::Wait(Wait::new(reason)));
         }
         // The institution's own file is true as long as it is there, so it is read again although it is old.
         let has_own = source.url.is_none() && file_time.is_some();
@@ -125,13 +114,9 @@ impl Job for Lists {
         let Err(mut problem) = read else { return Ok(Next::Continue) };
         let is_stale = file_time.is_none_or(|file_time| now >= after(file_time, DOWNLOAD_INTERVAL));
         if let (Some(url), Some(http), true) = (source.url, &self.download, is_stale) {
-            let bytes = download(http, url).await;
-            let imported = bytes.and_then(|bytes| {
-                import(&self.folder, source.list, &bytes).map_err(|error| error.to_string())
-            });
-            match imported {
-                Ok(_) => return Ok(Next::Continue),
-                Err(reason) => problem = reason,
+            match self.download(http, source.list, url).await {
+                Ok(()) => return Ok(Next::Continue),
+                Err(error) => problem = format!("{url}: {error}"),
             }
         }
         let wait = Wait::new(format!("the list {list}: {problem}"));
@@ -143,6 +128,13 @@ impl Job for Lists {
 }
 
 impl Lists {
+    async fn download(&self, http: &reqwest::Client, list: &str, url: &str) -> anyhow::Result<()> {
+        let response = http.get(url).send().await?;
+        ensure!(response.status().is_success(), "it answers {}", response.status());
+        let bytes = read_body(response, MAX_FILE_BYTES).await?;
+        import(&self.folder, list, &bytes.context("it is longer than any list")?).map(drop)
+    }
+
     /// Has the next changes of the newest file recorded. Returns why not, if it can't be used.
     async fn read(
         &self,
@@ -155,7 +147,7 @@ impl Lists {
         let read = reading.await.map_err(|error| StepError::Unavailable(error.to_string()))?;
         let (file, file_addresses) = match read {
             Ok(read) => read,
-            Err(reason) => return Ok(Err(reason)),
+            Err(error) => return Ok(Err(error.to_string())),
         };
         let (log_addresses, before) = self.custody.read(|state| {
             let addresses = state.lists.addresses(list).cloned().collect::<BTreeSet<_>>();
@@ -193,12 +185,12 @@ impl Lists {
 }
 
 /// Reads the newest file of a list, and keeps it under its SHA-256. Returns the addresses that it names, too.
-fn read_newest_file(folder: &Path, source: &Source) -> Result<(File, BTreeSet<Address>), String> {
-    let bytes = fs::read(folder.join(source.list)).map_err(|error| error.to_string())?;
-    let file = source.read(&bytes).map_err(|error| error.to_string())?;
+fn read_newest_file(folder: &Path, source: &Source) -> anyhow::Result<(File, BTreeSet<Address>)> {
+    let bytes = fs::read(folder.join(source.list))?;
+    let file = source.read(&bytes)?;
     let kept = folder.join(file.sha256.to_string());
     if !kept.exists() {
-        write_durably(&kept, &bytes, Existing::Replace).map_err(|error| error.to_string())?;
+        write_durably(&kept, &bytes, Existing::Replace)?;
     }
     let partial = file.partial();
     let is_undated = source.url.is_some() && file.published.is_none();
@@ -233,25 +225,9 @@ fn next_part(log_addresses: &BTreeSet<Address>, file_addresses: &BTreeSet<Addres
     part
 }
 
-async fn download(http: &reqwest::Client, url: &str) -> Result<Vec<u8>, String> {
-    let failed = |error: reqwest::Error| format!("{url}: {error}");
-    let mut response = http.get(url).send().await.map_err(failed)?;
-    if !response.status().is_success() {
-        return Err(format!("{url} answers {}", response.status()));
-    }
-    let mut bytes = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(failed)? {
-        bytes.extend_from_slice(&part);
-        if bytes.len() > MAX_FILE_BYTES {
-            return Err(format!("{url} is longer than any list"));
-        }
-    }
-    Ok(bytes)
-}
-
 #[cfg(test)]
 mod tests {
-    use super::{ImportError, Part, import, next_part};
+    use super::{Part, import, next_part};
     use std::collections::BTreeSet;
     use strongroom_domain::{Address, lists::MAX_CHANGES};
 
@@ -280,8 +256,10 @@ mod tests {
         let own = b"address,reason\n";
         import(folder.path(), "own", own).unwrap();
         let refused = import(folder.path(), "own", b"<html></html>");
-        assert!(matches!(refused, Err(ImportError::InvalidFile(_))));
+        assert!(refused.unwrap_err().to_string().contains("can't be used"));
         assert_eq!(std::fs::read(folder.path().join("own")).unwrap(), own);
-        assert!(matches!(import(folder.path(), "other", own), Err(ImportError::Unknown)));
+        assert!(
+            import(folder.path(), "other", own).unwrap_err().to_string().contains("no such list")
+        );
     }
 }

@@ -5,13 +5,13 @@
 //! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
 
 use crate::{
-    Custody, VerifiedLog,
+    Custody, Desk,
+    lists::needed_lists,
     private::{GENERAL, Kind, NotListed, Person, Store, StoreError},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt, fs,
-    io::ErrorKind,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
@@ -20,12 +20,12 @@ use strongroom_domain::{
     ClientId, Digest, State, Stream, SubjectId,
     charter::Role,
     clients::ClientStatus,
-    policy::{ComplianceRules, Label},
+    policy::{ComplianceRules, Label, ListRules},
     subjects::Purpose,
 };
 use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 use strongroom_sanctions_lists::{File, Name, Names, Source};
-use strongroom_secrets::{Existing, write_durably};
+use strongroom_verified_log::VerifiedLog;
 
 /// The folder with the people whose names are new.
 const NEW_NAMES_FOLDER: &str = "new-names";
@@ -107,27 +107,35 @@ impl NameIndex {
 
     /// Compares somebody with every list that the policy needs. Blocks.
     pub fn matches(&self, person: &Person) -> Result<BTreeSet<Match>, StoreError> {
-        let wanted = self.log.read(|state| {
-            let Some(rules) = rules(state) else { return Ok((BTreeMap::new(), 0)) };
-            let newest_file = |list: &Label| {
-                let last_read =
-                    state.lists.known().get(list).map(|last_read| (list.clone(), last_read.sha256));
-                last_read.ok_or_else(|| {
-                    StoreError::Unavailable(format!("nobody has read the list {list}"))
-                })
-            };
-            let lists = rules.lists.need.iter().map(newest_file).collect::<Result<_, _>>()?;
-            Ok::<(BTreeMap<Label, Digest>, u8), StoreError>((lists, rules.lists.names_at))
-        });
-        let (wanted, names_at) = wanted?;
+        let lists = self.log.read(|state| rules(state).map(|rules| rules.lists.clone()));
+        let Some(ListRules { need, names_at, .. }) = lists else { return Ok(BTreeSet::new()) };
+        let mut newest_files = BTreeSet::new();
         let mut similar = BTreeSet::new();
-        for (list, sha256) in &wanted {
-            let names = self.names(list, *sha256)?;
-            similar.extend(matches(list, &names, person, names_at));
+        for list in &need {
+            let sha256 = self.log.read(|state| Some(state.lists.known().get(list)?.sha256));
+            let unread = || StoreError::Unavailable(format!("nobody has read the list {list}"));
+            let sha256 = sha256.ok_or_else(unread)?;
+            similar.extend(matches(list, &*self.names(list, sha256)?, person, names_at));
+            newest_files.insert(sha256);
         }
         let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
-        loaded.retain(|sha256, _| wanted.values().any(|newest| newest == sha256));
+        loaded.retain(|sha256, _| newest_files.contains(sha256));
         Ok(similar)
+    }
+
+    /// Returns the people that are known as a subject, and the matches that officers haven't dismissed. Blocks.
+    pub(crate) fn compare(
+        &self,
+        store: &Store,
+        subject: SubjectId,
+    ) -> Result<(Vec<Person>, BTreeSet<Match>), StoreError> {
+        let (known_as, dismissed_entries) = people(store, subject)?;
+        let mut similar = BTreeSet::new();
+        for person in &known_as {
+            similar.extend(self.matches(person)?);
+        }
+        similar.retain(|listed| !dismissed_entries.contains(&listed.entry));
+        Ok((known_as, similar))
     }
 
     fn names(&self, list: &Label, sha256: Digest) -> Result<Arc<Names>, StoreError> {
@@ -155,17 +163,10 @@ pub fn people(
         }
         // Not what is known about payments: clients have thousands of them.
         for (_, record) in store.records_about(subject, purpose, GENERAL)? {
-            match record.head.kind {
-                Kind::Person => people.push(record.read()?),
-                Kind::NotListed => dismissed_entries.extend(record.read::<NotListed>()?.entries),
-                Kind::Document
-                | Kind::Hold
-                | Kind::Disclosure
-                | Kind::Finding
-                | Kind::Reason
-                | Kind::Message
-                | Kind::Case
-                | Kind::Journal => {}
+            if record.head.kind == Kind::Person {
+                people.push(record.read()?);
+            } else if record.head.kind == Kind::NotListed {
+                dismissed_entries.extend(record.read::<NotListed>()?.entries);
             }
         }
     }
@@ -184,12 +185,8 @@ fn completes(new: &Person, old: &Person) -> bool {
 }
 
 /// Lets the running server compare a new person's names with all lists, within a minute.
-pub fn compare_names(folder: &Path, subject: SubjectId) -> Result<(), StoreError> {
-    let folder = folder.join(NEW_NAMES_FOLDER);
-    let failed = |error: &dyn ToString| StoreError::Unavailable(error.to_string());
-    fs::create_dir_all(&folder).map_err(|error| failed(&error))?;
-    write_durably(&folder.join(subject.to_string()), b"", Existing::Replace)
-        .map_err(|error| failed(&error))
+pub(crate) fn compare_names(desk: &Desk, subject: SubjectId) -> Result<(), StoreError> {
+    desk.tray(NEW_NAMES_FOLDER).put(subject, "")
 }
 
 /// Compares the next subjects after this one with names on a list. Returns the last of them, or `None` at the end, and
@@ -217,9 +214,7 @@ pub fn compare_next(
 pub struct NameWatch {
     pub custody: Custody,
     pub index: NameIndex,
-    pub store: Arc<Store>,
-    /// This server's folder.
-    pub folder: PathBuf,
+    pub desk: Desk,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -256,34 +251,16 @@ fn review_alarm(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
 }
 
 impl NameWatch {
-    /// Runs work that blocks, such as reading the private store, on a thread for that.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Store, &NameIndex) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StepError> {
-        let store = Arc::clone(&self.store);
-        let index = self.index.clone();
-        let done = tokio::task::spawn_blocking(move || work(&store, &index)).await;
-        Ok(done.map_err(|error| StepError::Unavailable(error.to_string()))??)
-    }
-
     /// Compares a new person with all lists.
     async fn new_name(&self, subject: SubjectId) -> Result<Next, StepError> {
-        let (is_known, similar) = self
-            .run_blocking(move |store, index| {
-                let (people, dismissed_entries) = people(store, subject)?;
-                let mut similar = BTreeSet::new();
-                for person in &people {
-                    similar.extend(index.matches(person)?);
-                }
-                similar.retain(|listed| !dismissed_entries.contains(&listed.entry));
-                Ok((!people.is_empty(), similar))
-            })
-            .await?;
+        let index = self.index.clone();
+        let (known_as, similar) =
+            self.desk.run(move |desk| index.compare(&desk.store, subject)).await?;
         if !similar.is_empty() {
             return Ok(Next::Wait(review_alarm(&[subject].into(), "listed ones")));
         }
-        let client = self.run_blocking(move |store, _| store.client_of(subject)).await?;
+        let client = self.desk.run(move |desk| desk.store.client_of(subject)).await?;
+        let is_known = !known_as.is_empty();
         // Owners and others around the client also have names, but only the client can be admitted.
         if let Some(client) =
             client.filter(|client| is_known && subject == SubjectId::from(*client))
@@ -291,28 +268,23 @@ impl NameWatch {
             self.admit(client).await?;
         }
         // Last, so that a crash repeats all of this instead of leaving it out.
-        match fs::remove_file(self.folder.join(NEW_NAMES_FOLDER).join(subject.to_string())) {
-            // The file is gone if a request woke the job after it had found the name by itself.
-            Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(StepError::Failed(error.to_string()))
-            }
-            Ok(()) | Err(_) => Ok(Next::Done),
-        }
+        self.desk.tray(NEW_NAMES_FOLDER).remove(subject)?;
+        Ok(Next::Done)
     }
 
     /// Gives a new client the lowest class, if the policy lets this server do so.
     async fn admit(&self, client: ClientId) -> Result<(), StepError> {
         let custody = &self.custody;
         let now = custody.now();
-        let standing = custody.read(|state| {
+        let status = custody.read(|state| {
             let rules = rules(state)?.clients.as_ref()?;
             let review_by = now.plus_seconds(rules.server_admits_for_s?);
             let class = rules.classes.first()?.clone();
-            let is_new = state.clients.standing(client).is_none();
+            let is_new = state.clients.status(client).is_none();
             is_new.then_some(ClientStatus::Active { class, review_by })
         });
-        match standing {
-            Some(standing) => custody.admit(client, standing).await,
+        match status {
+            Some(status) => custody.admit(client, status).await,
             None => Ok(()),
         }
     }
@@ -324,9 +296,9 @@ impl NameWatch {
             Some((sha256, rules(state)?.lists.names_at))
         });
         let Some((sha256, names_at)) = wanted else { return Ok(Next::Done) };
-        let compared_lists = self.folder.join(COMPARED_LISTS_FOLDER);
+        let compared_lists = self.desk.tray(COMPARED_LISTS_FOLDER);
         let done = format!("{sha256} {}", comparison_settings(names_at));
-        let before = fs::read_to_string(compared_lists.join(list.to_string())).unwrap_or_default();
+        let before = compared_lists.get(list)?.unwrap_or_default();
         if before == done {
             return Ok(Next::Done);
         }
@@ -336,16 +308,15 @@ impl NameWatch {
         let label = list.clone();
         let after = progress.after;
         let prepared = progress.new.clone();
-        let (new, (until, similar)) = self
-            .run_blocking(move |store, index| {
-                let new = match prepared {
-                    Some(new) => new,
-                    None => Arc::new(new_names(&index.folder, &label, &before, sha256, names_at)?),
-                };
-                let compared = compare_next(store, after, &label, &new, names_at)?;
-                Ok((new, compared))
-            })
-            .await?;
+        let folder = self.index.folder.clone();
+        let comparison = self.desk.run(move |desk| {
+            let new = match prepared {
+                Some(new) => new,
+                None => Arc::new(new_names(&folder, &label, &before, sha256, names_at)?),
+            };
+            Ok((compare_next(&desk.store, after, &label, &new, names_at)?, new))
+        });
+        let ((until, similar), new) = comparison.await?;
         progress.similar.extend(similar);
         if until.is_some() {
             (progress.new, progress.after) = (Some(new), until);
@@ -355,15 +326,12 @@ impl NameWatch {
         if !similar.is_empty() {
             // Everybody is compared again, until officers have decided about all of them.
             let again = self.custody.now().plus_seconds(REVIEW_INTERVAL_S);
-            return Ok(Next::Wait(
-                review_alarm(&similar, &format!("new ones on the list {list}")).until(again),
-            ));
+            let alarm = review_alarm(&similar, &format!("new ones on the list {list}"));
+            return Ok(Next::Wait(alarm.until(again)));
         }
-        let failed = |error: &dyn ToString| StepError::Failed(error.to_string());
+
         // Only now, so that everybody is compared from the beginning after a restart in between.
-        fs::create_dir_all(&compared_lists).map_err(|error| failed(&error))?;
-        write_durably(&compared_lists.join(list.to_string()), done.as_bytes(), Existing::Replace)
-            .map_err(|error| failed(&error))?;
+        compared_lists.put(list, done)?;
         Ok(Next::Done)
     }
 }
@@ -403,14 +371,8 @@ impl Job for NameWatch {
     type Memory = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let files =
-            fs::read_dir(self.folder.join(NEW_NAMES_FOLDER)).into_iter().flatten().flatten();
-        let named = files.filter_map(|file| file.file_name().to_str()?.parse().ok());
-        let lists = self.custody.read(|state| {
-            rules(state).map(|rules| rules.lists.need.iter().cloned().collect::<Vec<_>>())
-        });
-        let lists = lists.unwrap_or_default().into_iter().map(NameItem::List);
-        named.map(NameItem::New).chain(lists).collect()
+        let people = self.desk.tray(NEW_NAMES_FOLDER).items().into_iter().map(NameItem::New);
+        people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<NameItem> {

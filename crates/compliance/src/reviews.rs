@@ -4,19 +4,14 @@
 //! makes payments wait although no check has found anything: a sample, and those that a case stops. In the log, nobody
 //! can tell one from the other, or from a doubtful name.
 
-use crate::{VerifiedLog, travel::Ids};
-use std::{
-    fs,
-    io::ErrorKind,
-    ops::Bound,
-    path::{Path, PathBuf},
-};
+use crate::{desk::Tray, names::rules, private::StoreError, travel::Ids};
+use std::{ops::Bound, path::Path};
 use strongroom_domain::{
     ClearanceStatus, DepositId, Digest, State, Timestamp, checks_of,
     clearance::{About, Check, Party, Verdict},
     clearance_status, newest_answer,
 };
-use strongroom_secrets::{DurableFileError, Existing, write_durably};
+use strongroom_verified_log::VerifiedLog;
 use uuid::Uuid;
 
 /// The folder with a file for each payment that is sampled or that a case stops. The file names
@@ -25,7 +20,7 @@ const FOLDER: &str = "reviews";
 
 /// The payments that wait for officers although no check has found anything.
 pub(crate) struct Reviews {
-    folder: PathBuf,
+    checks: Tray,
     ids: Ids,
 }
 
@@ -41,7 +36,7 @@ pub(crate) fn first_open(state: &State, about: &About) -> Option<Check> {
 
 /// The payments that aren't over and follow `after`: first deposits, then transfers. The newest transfers come first,
 /// because `State::open_transfers` has each until it is settled, and the old ones rarely wait for officers.
-pub fn open_payments(state: &State, after: Option<&About>) -> impl Iterator<Item = About> {
+pub(crate) fn open_payments(state: &State, after: Option<&About>) -> impl Iterator<Item = About> {
     let (deposit, transfer) = match after {
         Some(About::Deposit(id)) => (Bound::Excluded(*id), Bound::Unbounded),
         // All deposits come before the transfers.
@@ -81,18 +76,12 @@ pub fn for_officers(state: &State, about: &About, now: Timestamp) -> Vec<(Check,
 
 impl Reviews {
     pub(crate) fn new(folder: &Path, ids: Ids) -> Self {
-        Self { folder: folder.join(FOLDER), ids }
-    }
-
-    fn path(&self, about: &About) -> PathBuf {
-        self.folder.join(about.id().to_string())
+        Self { checks: Tray(folder.join(FOLDER)), ids }
     }
 
     /// Has officers decide about this check, whatever it finds.
-    pub(crate) fn add(&self, about: &About, check: &Check) -> Result<(), DurableFileError> {
-        // If it can't be created, the file can't either.
-        drop(fs::create_dir_all(&self.folder));
-        write_durably(&self.path(about), check.to_string().as_bytes(), Existing::Replace)
+    pub(crate) fn add(&self, about: &About, check: &Check) -> Result<(), StoreError> {
+        self.checks.put(about.id(), check)
     }
 
     /// Returns whether officers decide about this check, whatever it finds. A payment that falls into the sample is
@@ -102,21 +91,13 @@ impl Reviews {
         log: &VerifiedLog,
         about: &About,
         check: &Check,
-    ) -> Result<bool, DurableFileError> {
-        let path = self.path(about);
-        match fs::read_to_string(&path) {
-            Ok(stored) => return Ok(stored == check.to_string()),
-            Err(error) if error.kind() == ErrorKind::NotFound => {}
-            // Otherwise a payment that a case stops could go on.
-            Err(source) => return Err(DurableFileError::Io { step: "read", path, source }),
+    ) -> Result<bool, StoreError> {
+        // An error must not count as a missing file, because a payment that a case stops could go on.
+        if let Some(stored) = self.checks.get(about.id())? {
+            return Ok(stored == check.to_string());
         }
         let is_sample = log.read(|state| {
-            let rules = state
-                .charter
-                .in_force()
-                .ok()
-                .and_then(|charter| charter.policy.compliance.as_ref());
-            let one_in = rules.and_then(|rules| rules.sample);
+            let one_in = rules(state).and_then(|rules| rules.sample);
             one_in.is_some_and(|one_in| self.ids.is_sampled(one_in, about))
                 && first_open(state, about).as_ref() == Some(check)
         });

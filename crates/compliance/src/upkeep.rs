@@ -2,28 +2,28 @@
 //! its subject wants erased. It also seals the journal of each day.
 
 use crate::{
-    Custody, journal,
-    private::{GENERAL, Hold, Kind, Store, StoreError},
-    travel::Ids,
+    Custody, Desk,
+    desk::Tray,
+    names::rules,
+    private::{Erasure, GENERAL, Hold, Kind, Store, StoreError},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fmt, fs,
-    path::{Path, PathBuf},
-    sync::Arc,
+    fmt,
+    path::Path,
     time::Duration,
 };
 use strongroom_domain::{
     ClientId, Date, Digest, State, SubjectId, Timestamp,
     charter::{Role, Signed},
     clients::ClientStatus,
-    policy::{KeepYears, Label},
+    policy::Label,
     subjects::{
-        Command, Erased, ErasureDeferred, ErasureReason, KeyDestroyed, Purpose, Sealed, Subjects,
+        BackupKeyDestroyed, Command, Erased, ErasureDeferred, ErasureReason, JournalSealed,
+        Purpose, Subjects,
     },
 };
 use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
-use strongroom_secrets::{Existing, write_durably};
 
 const DAY_S: u64 = 86_400;
 /// A year in seconds, with a quarter of a leap day.
@@ -38,9 +38,7 @@ const ERASURE_REQUESTS: &str = "erasure-requests";
 /// The job that replaces keys and erases data.
 pub struct PersonalDataJob {
     pub custody: Custody,
-    pub store: Arc<Store>,
-    /// This server's folder.
-    pub folder: PathBuf,
+    pub desk: Desk,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -67,35 +65,41 @@ impl fmt::Display for Task {
 }
 
 /// Lets the running server know that a backup was restored as a test, with all records. `day` names its table key.
-pub fn backup_was_tested(folder: &Path, day: Date) -> Result<(), StoreError> {
-    let written =
-        write_durably(&folder.join(TESTED_BACKUP), day.to_string().as_bytes(), Existing::Replace);
-    written.map_err(|error| StoreError::Unavailable(error.to_string()))
+pub(crate) fn backup_was_tested(folder: &Path, day: Date) -> Result<(), StoreError> {
+    Tray(folder.to_owned()).put(TESTED_BACKUP, day)
 }
 
 /// Asks the running server to erase a subject's data, within a minute. `law` is what demands to keep a part of it, such
 /// as `AMLR 77`.
-pub fn request_erasure(folder: &Path, subject: SubjectId, law: &Label) -> Result<(), StoreError> {
-    let folder = folder.join(ERASURE_REQUESTS);
-    let failed = |error: &dyn ToString| StoreError::Unavailable(error.to_string());
-    fs::create_dir_all(&folder).map_err(|error| failed(&error))?;
-    let law = String::from(law.clone());
-    write_durably(&folder.join(subject.to_string()), law.as_bytes(), Existing::Replace)
-        .map_err(|error| failed(&error))
+pub(crate) fn request_erasure(
+    desk: &Desk,
+    subject: SubjectId,
+    law: &Label,
+) -> Result<(), StoreError> {
+    desk.tray(ERASURE_REQUESTS).put(subject, law)
 }
 
 /// The time until which each purpose's data must be kept, for a client who left at `left`. Empty without rules in the
 /// policy.
-pub fn kept_until(state: &State, left: Timestamp) -> BTreeMap<Purpose, Timestamp> {
-    let charter = state.charter.in_force().ok();
-    let years = charter
-        .and_then(|charter| charter.policy.compliance.as_ref())
-        .map(|rules| rules.keep_years);
-    let until = |years: KeepYears, purpose: Purpose| {
-        left.plus_seconds(u64::from(years.of(purpose)).saturating_mul(YEAR_S))
-    };
-    let all_dates = |years| Purpose::ALL.map(|purpose| (purpose, until(years, purpose))).into();
-    years.map(all_dates).unwrap_or_default()
+pub(crate) fn kept_until(state: &State, left: Timestamp) -> BTreeMap<Purpose, Timestamp> {
+    let Some(rules) = rules(state) else { return BTreeMap::new() };
+    let seconds = |purpose| u64::from(rules.keep_years.of(purpose)).saturating_mul(YEAR_S);
+    Purpose::ALL.map(|purpose| (purpose, left.plus_seconds(seconds(purpose)))).into()
+}
+
+/// Returns when a client left. `None` if they haven't.
+pub(crate) fn left_at(state: &State, client: ClientId) -> Option<Timestamp> {
+    let ClientStatus::Closed { since } = state.clients.status(client)? else { return None };
+    Some(*since)
+}
+
+/// The last item that a task looked at, after which it goes on. After an error it begins again.
+#[derive(Default)]
+pub struct UpkeepProgress {
+    /// The row of a subject's keys.
+    row: String,
+    /// A client, and when they left.
+    client: Option<(ClientId, Timestamp)>,
 }
 
 /// A client whose data is due.
@@ -136,39 +140,29 @@ const MAX_ERASED_CLIENTS: usize = 100;
 const MAX_READ_CLIENTS: usize = 10_000;
 
 impl PersonalDataJob {
-    /// Runs work that blocks, such as a call of the token, on a thread for that.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StepError> {
-        let store = Arc::clone(&self.store);
-        let done = tokio::task::spawn_blocking(move || work(&store)).await;
-        Ok(done.map_err(|error| StepError::Unavailable(error.to_string()))??)
-    }
-
     /// Replaces table keys, and destroys old wrapping keys.
     async fn keys(&self, resume_after: &mut String) -> Result<Next, StepError> {
         let now = self.custody.now();
-        if self.run_blocking(move |store| store.renew(now)).await? {
+        if self.desk.run(move |desk| desk.store.renew(now)).await? {
             let after = std::mem::take(resume_after);
-            match self.run_blocking(move |store| store.rewrap(&after)).await? {
+            match self.desk.run(move |desk| desk.store.rewrap(&after)).await? {
                 Some(next) => *resume_after = next,
-                None => self.run_blocking(Store::forget_old).await?,
+                None => self.desk.run(|desk| desk.store.forget_old()).await?,
             }
             return Ok(Next::Continue);
         }
-        let tested = fs::read_to_string(self.folder.join(TESTED_BACKUP)).ok();
+        let tested = Tray(self.desk.folder.clone()).get(TESTED_BACKUP)?;
         let tested =
             tested.map(|day| day.trim().parse::<Date>().map_err(StoreError::from)).transpose()?;
         let recorded_day = Date::of(self.custody.read(|state| state.subjects.oldest_backup()));
-        if let Some(day) =
-            self.run_blocking(move |store| store.destroy_old(tested, recorded_day, now)).await?
-        {
+        let destroyed =
+            self.desk.run(move |desk| desk.store.destroy_old(tested, recorded_day, now));
+        if let Some(day) = destroyed.await? {
             let oldest_backup = day.start();
             // Recorded afterwards, so that the log never calls a backup unreadable that isn't. After a crash in
             // between, the next step destroys the same keys again, which is harmless.
             let (_, signed) = self.custody.unsigned()?;
-            let destroyed = KeyDestroyed { oldest_backup, signed };
+            let destroyed = BackupKeyDestroyed { oldest_backup, signed };
             self.custody.record_subject(Command::DestroyKey(destroyed)).await?;
             return Ok(Next::Continue);
         }
@@ -209,22 +203,23 @@ impl PersonalDataJob {
     }
 
     /// Erases the data of the next clients whose time is over.
-    async fn retention(&self, resume_after: &mut String) -> Result<Next, StepError> {
-        let last = std::mem::take(resume_after);
-        let last = last.split_once(' ');
-        let last = last.and_then(|(client, left)| client.parse().ok().zip(left.parse().ok()));
+    async fn retention(
+        &self,
+        resume_after: &mut Option<(ClientId, Timestamp)>,
+    ) -> Result<Next, StepError> {
+        let last = resume_after.take();
         if last.is_none() {
             self.repeat_erasures().await?;
         }
         let (due, last) = self.due(last);
-        let Some(last) = last.map(|(client, left)| format!("{client} {left}")) else {
+        if last.is_none() {
             let tomorrow = self.custody.now().plus_seconds(DAY_S);
             return Ok(Next::Wait(Wait::new("the next day").until(tomorrow)));
-        };
+        }
         for Due { client, kept } in due {
             let own = SubjectId::from(client);
             let mut is_done = true;
-            let mut subjects = self.run_blocking(move |store| store.of_client(client)).await?;
+            let mut subjects = self.desk.run(move |desk| desk.store.of_client(client)).await?;
             subjects.retain(|subject| *subject != own);
             for subject in subjects {
                 is_done &= self.expire(subject, &kept).await?;
@@ -246,11 +241,14 @@ impl PersonalDataJob {
         let recent: Vec<_> = self.custody.read(|state| {
             state.subjects.erased().filter(|(.., at)| at.micros() > week_ago).collect()
         });
-        self.run_blocking(move |store| {
-            let mut recent = recent.into_iter();
-            recent.try_for_each(|(subject, purpose, at)| store.erase(subject, purpose, at))
-        })
-        .await
+        self.erase_here(recent).await
+    }
+
+    async fn erase_here(&self, erasures: Vec<Erasure>) -> Result<(), StepError> {
+        for (subject, purpose, at) in erasures {
+            self.desk.run(move |desk| desk.store.erase(subject, purpose, at)).await?;
+        }
+        Ok(())
     }
 
     /// Erases what of a subject's data is due. Returns `false` if officers have ordered to keep it.
@@ -275,20 +273,16 @@ impl PersonalDataJob {
         reason: ErasureReason,
     ) -> Result<bool, StepError> {
         let now = self.custody.now();
-        if self.run_blocking(move |store| must_be_kept(store, subject, now)).await? {
+        if self.desk.run(move |desk| must_be_kept(&desk.store, subject, now)).await? {
             return Ok(false);
         }
         let (_, signed) = self.custody.unsigned()?;
-        let purposes = purposes.clone();
-        let final_by = self.run_blocking(move |store| Ok(store.final_by(now))).await?;
+        let final_by = self.desk.run(move |desk| Ok(desk.store.final_by(now))).await?;
         let signed = Signed { at: now, ..signed };
         let erased = Erased { subject, purposes: purposes.clone(), reason, final_by, signed };
         // First in the log, so that a crash or a restore can't bring the data back.
         self.custody.record_subject(Command::Erase(erased)).await?;
-        self.run_blocking(move |store| {
-            purposes.into_iter().try_for_each(|purpose| store.erase(subject, purpose, now))
-        })
-        .await?;
+        self.erase_here(purposes.iter().map(|purpose| (subject, *purpose, now)).collect()).await?;
         Ok(true)
     }
 
@@ -303,42 +297,31 @@ impl PersonalDataJob {
         if until > now {
             return Ok(Next::Wait(Wait::new("the end of the day").until(until)));
         }
-        let ids = Ids::open(&self.folder);
-        let ids = ids.map_err(|error| StepError::Unavailable(error.to_string()))?;
-        let root = self
-            .run_blocking(move |store| journal::end(store, &ids, day, previous_root, now))
-            .await?;
+        let root = self.desk.run(move |desk| desk.end_day(day, previous_root, now)).await?;
         // After a crash here, the next step computes the same root, because a day ends only once.
         let (_, signed) = self.custody.unsigned()?;
-        let sealed = Sealed { until, root, signed };
+        let sealed = JournalSealed { until, root, signed };
         self.custody.record_subject(Command::Seal(sealed)).await?;
         Ok(Next::Continue)
     }
 
     /// Erases at once what no law demands to keep, and has the rest noted.
     async fn requests(&self) -> Result<Next, StepError> {
-        let folder = self.folder.join(ERASURE_REQUESTS);
-        let mut files = fs::read_dir(&folder).into_iter().flatten().flatten();
-        let subject_of = |file: fs::DirEntry| file.file_name().to_str()?.parse::<SubjectId>().ok();
-        let Some(subject) = files.find_map(subject_of) else { return Ok(Next::Done) };
-        let path = folder.join(subject.to_string());
-        let failed = |error: &dyn ToString| StepError::Failed(error.to_string());
-        let law = fs::read_to_string(&path).map_err(|error| failed(&error))?;
-        let law = Label::try_from(law).map_err(|error| failed(&error))?;
-        if let Some(client) = self.run_blocking(move |store| store.client_of(subject)).await? {
+        let requests = self.desk.tray(ERASURE_REQUESTS);
+        let Some(subject) = requests.items::<SubjectId>().pop() else { return Ok(Next::Done) };
+        let law = Label::try_from(requests.get(subject)?.unwrap_or_default());
+        let law = law.map_err(|error| StepError::Failed(error.to_string()))?;
+        if let Some(client) = self.desk.run(move |desk| desk.store.client_of(subject)).await? {
             self.erase(subject, &[Purpose::Contact].into(), ErasureReason::Requested).await?;
-            let until = self.custody.read(|state| match state.clients.standing(client) {
-                Some(ClientStatus::Closed { since }) => {
-                    kept_until(state, *since).into_values().max()
-                }
-                Some(ClientStatus::Active { .. }) | None => None,
-            });
+            let until = self
+                .custody
+                .read(|state| kept_until(state, left_at(state, client)?).into_values().max());
             let (_, signed) = self.custody.unsigned()?;
             let deferred = ErasureDeferred { subject, until, law, signed };
             self.custody.record_subject(Command::DeferErasure(deferred)).await?;
         }
         // Last, so that a crash repeats the request instead of losing it.
-        fs::remove_file(&path).map_err(|error| failed(&error))?;
+        requests.remove(subject)?;
         Ok(Next::Continue)
     }
 }
@@ -347,10 +330,9 @@ impl PersonalDataJob {
 fn must_be_kept(store: &Store, subject: SubjectId, now: Timestamp) -> Result<bool, StoreError> {
     let client = store.client_of(subject)?.map(SubjectId::from);
     for subject in client.into_iter().chain([subject]) {
-        for (_, record) in store.records_about(subject, Purpose::Identity, GENERAL)? {
-            if record.head.kind == Kind::Hold && record.read::<Hold>()?.until > now {
-                return Ok(true);
-            }
+        let holds = store.contents::<Hold>(subject, Purpose::Identity, GENERAL, Kind::Hold)?;
+        if holds.iter().any(|(.., hold)| hold.until > now) {
+            return Ok(true);
         }
     }
     Ok(false)
@@ -361,8 +343,7 @@ impl Job for PersonalDataJob {
     /// A token or Vault may have hundreds of old keys.
     const STEP_TIMEOUT: Duration = Duration::from_mins(10);
     type Item = Task;
-    /// The last item that the task looked at, after which it goes on. After an error it begins again.
-    type Memory = String;
+    type Memory = UpkeepProgress;
 
     fn items(&self) -> Vec<Task> {
         vec![Task::Keys, Task::Retention, Task::Requests, Task::Journal]
@@ -372,10 +353,10 @@ impl Job for PersonalDataJob {
         Vec::new()
     }
 
-    async fn step(&self, task: &Task, resume_after: &mut String) -> Result<Next, StepError> {
+    async fn step(&self, task: &Task, progress: &mut UpkeepProgress) -> Result<Next, StepError> {
         match task {
-            Task::Keys => self.keys(resume_after).await,
-            Task::Retention => self.retention(resume_after).await,
+            Task::Keys => self.keys(&mut progress.row).await,
+            Task::Retention => self.retention(&mut progress.client).await,
             Task::Requests => self.requests().await,
             Task::Journal => self.journal().await,
         }
@@ -407,9 +388,9 @@ mod tests {
         };
         let root = Digest::default();
         let with_passphrase =
-            record(Command::Seal(Sealed { until: at, root, signed: signed.clone() }));
+            record(Command::Seal(JournalSealed { until: at, root, signed: signed.clone() }));
         let oldest_backup = first_day.minus(30).start();
-        let with_token = record(Command::DestroyKey(KeyDestroyed { oldest_backup, signed }));
+        let with_token = record(Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed }));
         let is_due = |subjects, tested: Option<u64>, days| {
             let tested = tested.map(|days| first_day.plus(days));
             is_backup_test_due(subjects, tested, first_day.plus(days))

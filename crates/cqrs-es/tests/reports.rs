@@ -18,8 +18,9 @@ use strongroom_cqrs_es::domain::account::{
     Cause, HoldPosted, JournalEntry, Opened, Posted, Purpose,
 };
 use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, Recorded, Stream};
-use strongroom_cqrs_es::store::conformance::append_payloads;
-use strongroom_cqrs_es::store::{AppendLog, MemoryLog, SqliteLog};
+use strongroom_cqrs_es::store::{AppendLog, SqliteLog};
+use strongroom_test_log::MemoryLog;
+use strongroom_test_log::append_payloads;
 
 include!("reports/movements.rs");
 

@@ -12,7 +12,7 @@
 //! use tokio::sync::mpsc;
 //! # use futures::future::BoxFuture;
 //! # use strongroom_domain::Timestamp;
-//! # use strongroom_job_worker::{Log, Wake, Wakeup};
+//! # use strongroom_job_worker::{Log, Wake};
 //! #
 //! # #[derive(Clone)]
 //! # struct QuietLog;
@@ -39,9 +39,6 @@
 //!     fn items(&self) -> Vec<String> {
 //!         vec!["Ada".to_owned()]
 //!     }
-//! #   fn woken_by(&self, _: Wakeup) -> Vec<String> {
-//! #       Vec::new()
-//! #   }
 //!     async fn step(&self, name: &String, (): &mut ()) -> Result<Next, StepError> {
 //!         drop(self.0.send(format!("Hello {name}")));
 //!         Ok(Next::Done)
@@ -118,7 +115,9 @@ pub trait Job: Send + Sync + 'static {
     /// Returns every item that may have something to do. Called at the start and every minute.
     fn items(&self) -> Vec<Self::Item>;
     /// Returns the items that the wakeup may concern. An unnecessary one only costs a look-up.
-    fn woken_by(&self, wakeup: Wakeup) -> Vec<Self::Item>;
+    fn woken_by(&self, _wakeup: Wakeup) -> Vec<Self::Item> {
+        Vec::new()
+    }
     /// Names the system that the item's steps call, such as a network's node or a webhook receiver.
     /// If it hangs, items with other dependencies continue.
     fn dependency(&self, _item: &Self::Item) -> String {

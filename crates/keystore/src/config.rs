@@ -68,30 +68,6 @@ fn is_name(name: &str) -> bool {
     !name.is_empty() && name.len() <= 64 && name.bytes().all(is_allowed)
 }
 
-/// A Vault or OpenBao server, or an agent on this machine.
-#[derive(Debug, Clone, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct VaultConfig {
-    /// `https://host:port`, `http://127.0.0.1:port` or `unix:/path`.
-    pub address: String,
-    /// PEM file with the certificate authority of an https address, which needs one.
-    pub ca_certificate: Option<PathBuf>,
-    /// File with the access token for Vault, mode 0600, which is read for each request. `None` for an
-    /// agent that adds it.
-    pub token_file: Option<PathBuf>,
-    /// The path of the transit engine.
-    #[serde(default = "default_mount")]
-    pub mount: String,
-    pub namespace: Option<String>,
-    /// How long a request may take, in seconds.
-    #[serde(default = "default_call_limit")]
-    pub time_limit_s: NonZeroU64,
-}
-
-fn default_mount() -> String {
-    "transit".to_owned()
-}
-
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct TokenConfig {
@@ -107,31 +83,22 @@ pub struct TokenConfig {
     pub sessions: NonZeroUsize,
     /// How long a call of the token may take, in seconds. In a signer it must be shorter than the
     /// server waits for the signer.
-    #[serde(default = "default_call_limit")]
-    pub call_limit_s: NonZeroU64,
+    #[serde(default = "default_timeout")]
+    pub timeout_s: NonZeroU64,
     /// How often idle sessions are used, in seconds. Must be shorter than the time after which a
     /// firewall forgets an idle connection to a network HSM.
     #[serde(default = "default_keep_alive")]
     pub keep_alive_s: NonZeroU64,
 }
 
-const fn default_call_limit() -> NonZeroU64 {
-    match NonZeroU64::new(3) {
-        Some(seconds) => seconds,
-        None => NonZeroU64::MIN,
-    }
+fn default_timeout() -> NonZeroU64 {
+    NonZeroU64::new(3).unwrap_or(NonZeroU64::MIN)
 }
 
-const fn default_keep_alive() -> NonZeroU64 {
-    match NonZeroU64::new(30) {
-        Some(seconds) => seconds,
-        None => NonZeroU64::MIN,
-    }
+fn default_keep_alive() -> NonZeroU64 {
+    NonZeroU64::new(30).unwrap_or(NonZeroU64::MIN)
 }
 
-const fn default_sessions() -> NonZeroUsize {
-    match NonZeroUsize::new(4) {
-        Some(sessions) => sessions,
-        None => NonZeroUsize::MIN,
-    }
+fn default_sessions() -> NonZeroUsize {
+    NonZeroUsize::new(4).unwrap_or(NonZeroUsize::MIN)
 }

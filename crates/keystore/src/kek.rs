@@ -48,21 +48,17 @@ impl KeyEncryption for TokenKek {
     }
 
     fn wrap(&self, purpose: &[u8], key: &Secret) -> Result<Vec<u8>, WrapError> {
-        let kek = self.key().map_err(|error| from_token(&error))?;
+        let kek = self.key()?;
         let purpose = purpose.to_vec();
         let secret = Secret::new(key.expose().to_vec());
-        self.token
-            .run(move |token| token.seal(&kek, &purpose, &secret))
-            .map_err(|error| from_token(&error))
+        Ok(self.token.run(move |token| token.seal(&kek, &purpose, &secret))?)
     }
 
     fn unwrap_key(&self, purpose: &[u8], wrapped: &[u8]) -> Result<Secret, WrapError> {
-        let kek = self.key().map_err(|error| from_token(&error))?;
+        let kek = self.key()?;
         let purpose = purpose.to_vec();
         let wrapped = wrapped.to_vec();
-        self.token
-            .run(move |token| token.unseal(&kek, &purpose, &wrapped))
-            .map_err(|error| from_token(&error))
+        Ok(self.token.run(move |token| token.unseal(&kek, &purpose, &wrapped))?)
     }
 }
 
@@ -133,14 +129,13 @@ impl DisposableKeys for TokenKeys {
         let label = full_name(&self.prefix, name);
         match self.token.run(move |token| token.create_wrapping_key(&label)) {
             Ok(_) | Err(TokenError::WrappingKeyExists { .. }) => Ok(()),
-            Err(error) => Err(from_token(&error)),
+            Err(error) => Err(error.into()),
         }
     }
 
     fn destroy(&self, name: &str) -> Result<(), WrapError> {
         let label = full_name(&self.prefix, name);
-        let destroyed = self.token.run(move |token| token.destroy_wrapping_key(&label));
-        destroyed.map_err(|error| from_token(&error))
+        Ok(self.token.run(move |token| token.destroy_wrapping_key(&label))?)
     }
 
     fn can_destroy(&self) -> bool {
@@ -189,45 +184,20 @@ fn name_id(parts: &[&[u8]]) -> [u8; 8] {
     digest.first_chunk::<8>().copied().unwrap_or_default()
 }
 
-fn from_token(error: &TokenError) -> WrapError {
-    let reason = error.to_string();
-    match error {
-        TokenError::Unopened { .. }
-        | TokenError::SealedByOther { .. }
-        | TokenError::KeyUnfit { .. } => WrapError::Refused(reason),
-        // An operator can repair the token while the signer runs.
-        TokenError::PinFile(_)
-        | TokenError::Module { .. }
-        | TokenError::SecondToken
-        | TokenError::NoToken { .. }
-        | TokenError::SeveralTokens { .. }
-        | TokenError::PinRefused
-        | TokenError::TokenUnavailable { .. }
-        | TokenError::KeyMissing { .. }
-        | TokenError::SeveralKeys { .. }
-        | TokenError::KeyExists { .. }
-        | TokenError::NoWrappingKey { .. }
-        | TokenError::SeveralWrappingKeys { .. }
-        | TokenError::WrappingKeyExists { .. }
-        | TokenError::WrongSignature { .. }
-        | TokenError::Token { .. } => WrapError::Unavailable(reason),
+impl From<TokenError> for WrapError {
+    fn from(error: TokenError) -> Self {
+        use TokenError::{KeyUnfit, SealedByOther, Unopened};
+        if matches!(error, Unopened { .. } | SealedByOther { .. } | KeyUnfit { .. }) {
+            return Self::Refused(error.to_string());
+        }
+        // An operator can repair the token while the program runs.
+        Self::Unavailable(error.to_string())
     }
 }
 
 fn from_vault(error: &VaultError) -> WrapError {
-    let reason = error.to_string();
-    match error {
-        VaultError::Refused { .. } | VaultError::Unsuitable { .. } => WrapError::Refused(reason),
-        VaultError::Address(_)
-        | VaultError::Authority { .. }
-        | VaultError::Settings(_)
-        | VaultError::Client(_)
-        | VaultError::TokenFile(_)
-        | VaultError::TokenForm(_)
-        | VaultError::Unavailable { .. }
-        | VaultError::Denied { .. }
-        | VaultError::Missing { .. }
-        | VaultError::InvalidResponse { .. }
-        | VaultError::WrongSignature { .. } => WrapError::Unavailable(reason),
+    if matches!(error, VaultError::Refused { .. } | VaultError::Unsuitable { .. }) {
+        return WrapError::Refused(error.to_string());
     }
+    WrapError::Unavailable(error.to_string())
 }

@@ -10,12 +10,12 @@
 //! use strongroom_keystore::{KeyStores, Sealing, VaultConfig};
 //!
 //! let vault = VaultConfig {
-//!     address: "http://127.0.0.1:8200".to_owned(),
+//!     address: "http://127.0.0.1:8200".parse()?,
 //!     ca_certificate: None,
 //!     token_file: None,
 //!     mount: "transit".to_owned(),
 //!     namespace: None,
-//!     time_limit_s: 3_u64.try_into()?,
+//!     timeout: std::time::Duration::from_secs(3),
 //! };
 //! // Connects only when a key is used.
 //! let stores = KeyStores::open(Path::new("data"), None, Some(&vault))?;
@@ -38,6 +38,7 @@ mod kek;
 pub mod pkcs11;
 mod stores;
 
-pub use config::{Sealing, TokenConfig, VaultConfig};
+pub use config::{Sealing, TokenConfig};
 pub use kek::{TokenKek, VaultKek};
 pub use stores::{KeyStores, KeyStoresError};
+pub use strongroom_vault_client::VaultConfig;

@@ -5,13 +5,13 @@ use std::{path::Path, sync::Arc, time::Duration};
 use strongroom_secrets::{
     DisposableKeys, KeySource, SecretFileError, WrappingPassphrase, read_secret,
 };
-use strongroom_vault_client::{Vault, VaultError, VaultSettings};
+use strongroom_vault_client::{Vault, VaultConfig, VaultError};
 use thiserror::Error;
 
 use crate::{
-    Sealing, TokenConfig, TokenKek, VaultConfig, VaultKek,
+    Sealing, TokenConfig, TokenKek, VaultKek,
     kek::{TokenKeys, VaultKeys},
-    pkcs11::{TimedToken, Token, TokenError, TokenSettings},
+    pkcs11::{TimedToken, Token, TokenError},
 };
 
 #[derive(Debug, Error)]
@@ -42,7 +42,7 @@ impl KeyStores {
         vault: Option<&VaultConfig>,
     ) -> Result<Self, KeyStoresError> {
         let token = token.map(|token| open_token(data, token)).transpose()?;
-        let vault = vault.map(open_vault).transpose()?;
+        let vault = vault.cloned().map(Vault::new).transpose()?.map(Arc::new);
         Ok(Self { token, vault })
     }
 
@@ -79,31 +79,13 @@ impl KeyStores {
 }
 
 fn open_token(data: &Path, config: &TokenConfig) -> Result<TimedToken, KeyStoresError> {
-    let TokenConfig { module, label, serial, pin_file, sessions, call_limit_s, keep_alive_s } =
-        config.clone();
-    let refused_pin = data.join("refused-pin");
-    let settings = TokenSettings { module, label, serial, pin_file, refused_pin, sessions };
-    let token = Arc::new(Token::without_login(settings)?);
-    let call_limit = Duration::from_secs(call_limit_s.get());
-    let keep_alive = Duration::from_secs(keep_alive_s.get());
-    let token = TimedToken::new(token, call_limit, keep_alive);
+    let token = Arc::new(Token::without_login(config.clone(), data.join("refused-pin"))?);
+    let timeout = Duration::from_secs(config.timeout_s.get());
+    let keep_alive = Duration::from_secs(config.keep_alive_s.get());
+    let token = TimedToken::new(token, timeout, keep_alive);
     // Only logged: a signer whose token's library hangs can still be a witness.
     if let Err(problem) = token.run(Token::probe) {
         tracing::error!(%problem, "the token can't be used yet");
     }
     Ok(token)
-}
-
-fn open_vault(config: &VaultConfig) -> Result<Arc<Vault>, KeyStoresError> {
-    let VaultConfig { address, ca_certificate, token_file, mount, namespace, time_limit_s } =
-        config.clone();
-    let settings = VaultSettings {
-        address: address.parse().map_err(VaultError::from)?,
-        ca_certificate,
-        token_file,
-        mount,
-        namespace,
-        time_limit: Duration::from_secs(time_limit_s.get()),
-    };
-    Ok(Arc::new(Vault::new(settings)?))
 }

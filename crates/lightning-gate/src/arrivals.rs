@@ -199,7 +199,7 @@ impl Gate {
     ) -> impl Iterator<Item = (&'a Transaction, Arrival)> {
         transactions.iter().flat_map(move |transaction| {
             let outputs = transaction.output_details.iter();
-            let refills = outputs.filter(move |output| output.address == self.fills.as_str());
+            let refills = outputs.filter(move |output| output.address == self.funding.as_str());
             refills.map(move |output| {
                 let place = format!("{}:{}", transaction.tx_hash, output.output_index);
                 (transaction, Arrival { to: self.wallet.clone(), amount: output.amount, place })

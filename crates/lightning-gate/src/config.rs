@@ -35,17 +35,10 @@ pub struct LndConfig {
     pub macaroon_file: PathBuf,
 }
 
-#[derive(Debug, thiserror::Error)]
-#[error("{}: {reason}", path.display())]
-pub struct ConfigError {
-    path: PathBuf,
-    reason: String,
-}
-
 impl Config {
     /// Relative paths in the file are relative to its folder.
-    pub fn read(path: &Path) -> Result<Self, ConfigError> {
-        let refuse = |reason| ConfigError { path: path.to_owned(), reason };
+    pub fn read(path: &Path) -> Result<Self, String> {
+        let refuse = |reason: String| format!("{}: {reason}", path.display());
         let text = std::fs::read_to_string(path).map_err(|error| refuse(error.to_string()))?;
         let mut config = parse(&text).map_err(refuse)?;
         let folder = path.parent().unwrap_or(Path::new(""));

@@ -9,20 +9,12 @@ use crate::{
 };
 use std::{sync::atomic::Ordering, time::Duration};
 use strongroom_chains::lightning::gate::{Funds, Status};
-use strongroom_domain::Amount;
+use strongroom_domain::{Amount, deposit::BlockRef};
 
 /// lnd has up to so many satoshis more for each event than the log, because amounts are rounded.
 const MAX_ROUNDING_SAT: u128 = 3;
 /// How often the gate counts if money seems to be missing. An event can follow a second after the payment.
 const MAX_ATTEMPTS: u32 = 4;
-
-/// What lnd says that the node has, in satoshis.
-struct LndFunds {
-    on_chain: u128,
-    in_channels: u128,
-    /// In channels that are being closed.
-    in_limbo: u128,
-}
 
 fn sum(amounts: impl Iterator<Item = u128>) -> u128 {
     amounts.fold(0, u128::saturating_add)
@@ -37,7 +29,7 @@ impl Gate {
             chain: self.network.reference().to_owned(),
             wallet: self.wallet.clone(),
             node: self.node.clone(),
-            fills: self.fills.clone(),
+            funding: self.funding.clone(),
             now: now(),
             last,
             can_send: Amount::new(sum(active().map(Channel::can_send))),
@@ -50,15 +42,12 @@ impl Gate {
         let mut attempt = 1;
         loop {
             let (at, expected) = self.journal.last()?;
-            let LndFunds { on_chain, in_channels, in_limbo } = self.count().await?;
-            let total = sum([on_chain, in_channels, in_limbo].into_iter());
-            let max_rounding = MAX_ROUNDING_SAT.saturating_mul(at.height.into());
-            let more = total.checked_sub(expected.units());
+            let counted = self.count(at).await?;
+            let max_rounding = MAX_ROUNDING_SAT.saturating_mul(counted.at.height.into());
+            let more = counted.total.units().checked_sub(expected.units());
             let agrees = more.is_some_and(|more| more <= max_rounding);
             if agrees || attempt == MAX_ATTEMPTS {
-                let total = if agrees { expected } else { Amount::new(total) };
-                let [in_channels, in_limbo] = [in_channels, in_limbo].map(Amount::new);
-                return Ok(Funds { at, total, in_channels, in_limbo });
+                return Ok(if agrees { Funds { total: expected, ..counted } } else { counted });
             }
             attempt = attempt.saturating_add(1);
             tokio::time::sleep(Duration::from_secs(1)).await;
@@ -66,7 +55,7 @@ impl Gate {
     }
 
     /// Adds up what lnd has, without refills that have no event yet.
-    async fn count(&self) -> Result<LndFunds, GateError> {
+    async fn count(&self, at: BlockRef) -> Result<Funds, GateError> {
         let pending = self.lnd.pending_channels().await?;
         let channels = self.lnd.channels().await?;
         let recent = self.lnd.transactions(self.scanned.load(Ordering::Relaxed)).await?;
@@ -92,10 +81,10 @@ impl Gate {
             closing.channel.own_balance().saturating_sub(received(&closing.closing_txid))
         });
         let forced = sum(pending.forced.iter().map(|forced| forced.limbo_balance.units()));
-        Ok(LndFunds {
-            on_chain,
-            in_channels: sum(channels.iter().chain(opening).map(Channel::own_balance)),
-            in_limbo: sum(closing.chain([forced.saturating_sub(swept)])),
-        })
+        let in_channels = sum(channels.iter().chain(opening).map(Channel::own_balance));
+        let in_limbo = sum(closing.chain([forced.saturating_sub(swept)]));
+        let total = Amount::new(sum([on_chain, in_channels, in_limbo].into_iter()));
+        let [in_channels, in_limbo] = [in_channels, in_limbo].map(Amount::new);
+        Ok(Funds { at, total, in_channels, in_limbo })
     }
 }

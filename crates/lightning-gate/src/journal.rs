@@ -41,11 +41,11 @@ const SCHEMA: &str = "
         -- Why it came to nothing (JSON).
         failed TEXT,
         -- What a channel had before it was closed.
-        had INTEGER,
+        channel_balance INTEGER,
         -- Whether lnd has known its payment. It must never forget one.
         in_lnd INTEGER NOT NULL DEFAULT 0,
         -- What people found out because lnd has lost the result: the preimage, or nothing if the payee wasn't paid.
-        found TEXT
+        manual_preimage TEXT
     ) STRICT;
     CREATE UNIQUE INDEX IF NOT EXISTS once ON orders (receipt) WHERE failed IS NULL;
     CREATE INDEX IF NOT EXISTS under_way ON orders (id) WHERE event IS NULL AND failed IS NULL;
@@ -153,6 +153,13 @@ impl Journal {
     pub fn open(path: &Path) -> Result<Self> {
         let db = Connection::open(path)?;
         db.busy_timeout(std::time::Duration::from_secs(5))?;
+        // The first format leaves this number at 0. A release that changes the tables raises it.
+        let format: i64 = db.pragma_query_value(None, "user_version", |row| row.get(0))?;
+        if format != 0 {
+            let reason = "a newer release wrote it: update the gate".to_owned();
+            let code = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_CANTOPEN);
+            return Err(rusqlite::Error::SqliteFailure(code, Some(reason)));
+        }
         db.execute_batch(SCHEMA)?;
         Ok(Self(Mutex::new(db)))
     }
@@ -174,7 +181,7 @@ impl Journal {
     }
 
     pub fn order(&self, id: &str) -> Result<Option<TakenOrder>> {
-        let sql = "SELECT raw, had, failed, number, hash, amount
+        let sql = "SELECT raw, channel_balance, failed, number, hash, amount
             FROM orders LEFT JOIN events ON number = event WHERE id = ?1";
         self.db().query_row(sql, [id], taken_order).optional()
     }
@@ -188,7 +195,7 @@ impl Journal {
         let other = transaction.query_row(sql, [unique_id, id], |row| row.get(0)).optional()?;
         if other.is_none() {
             let sql = "INSERT INTO orders (id, raw, receipt) VALUES (?1, ?2, ?3)
-                ON CONFLICT (id) DO UPDATE SET failed = NULL, found = NULL";
+                ON CONFLICT (id) DO UPDATE SET failed = NULL, manual_preimage = NULL";
             transaction.execute(sql, params![id, raw, unique_id])?;
             transaction.commit()?;
         }
@@ -197,7 +204,7 @@ impl Journal {
 
     /// Stores what a channel has before an order closes it.
     pub fn before_closing(&self, id: &str, channel_balance: Amount) -> Result<()> {
-        let sql = "UPDATE orders SET had = ?2 WHERE id = ?1";
+        let sql = "UPDATE orders SET channel_balance = ?2 WHERE id = ?1";
         self.db().execute(sql, params![id, sat(channel_balance)]).map(drop)
     }
 
@@ -216,14 +223,14 @@ impl Journal {
     /// Stores what became of a payment: the preimage, or nothing if the payee wasn't paid. `false` if no such payment is
     /// under way.
     pub fn settle(&self, hash: &str, preimage: &str) -> Result<bool> {
-        let sql = "UPDATE orders SET found = ?2
+        let sql = "UPDATE orders SET manual_preimage = ?2
             WHERE receipt = ?1 AND event IS NULL AND failed IS NULL";
         self.db().execute(sql, [hash, preimage]).map(|changed| changed == 1)
     }
 
     /// What people found out about an order.
     pub fn settled(&self, id: &str) -> Result<Option<String>> {
-        let sql = "SELECT found FROM orders WHERE id = ?1";
+        let sql = "SELECT manual_preimage FROM orders WHERE id = ?1";
         Ok(self.db().query_row(sql, [id], |row| row.get(0)).optional()?.flatten())
     }
 
@@ -348,6 +355,14 @@ mod tests {
             kind: ChangeKind::Order { id, cost, paid },
             payment: Some("hash"),
         }
+    }
+
+    #[test]
+    fn a_journal_of_a_newer_format_is_refused() {
+        let (folder, journal) = journal();
+        journal.db().pragma_update(None, "user_version", 1).unwrap();
+        let error = Journal::open(&folder.path().join("journal.db")).err().unwrap();
+        assert!(error.to_string().contains("a newer release"), "{error}");
     }
 
     #[test]

@@ -64,12 +64,12 @@ pub struct Gate {
     /// The node's public key.
     node: Address,
     /// The Bitcoin address to which the institution pays more funds for the node.
-    fills: Address,
+    funding: Address,
     /// The reason why the gate refuses everything. `None` while lnd is up and its data agrees with the journal.
     stop_reason: Mutex<Option<String>>,
     /// The ids of the orders on which a task works.
     busy_orders: Mutex<BTreeSet<String>>,
-    /// The journal has an event for each payment to `fills` before this Bitcoin block.
+    /// The journal has an event for each payment to `funding` before this Bitcoin block.
     scanned: AtomicU32,
 }
 
@@ -96,7 +96,7 @@ impl Gate {
             journal.setting(name)?.ok_or_else(|| Box::<dyn Error>::from(missing))
         };
         let node = setting(NODE)?;
-        let fills = setting(FILLS)?;
+        let funding = setting(FUNDING)?;
         let mut key = [0; 32];
         hex::decode_to_slice(config.wallet.as_str(), &mut key)
             .map_err(|error| format!("wallet: expected its own address: {error}"))?;
@@ -107,7 +107,7 @@ impl Gate {
             wallet: config.wallet.clone(),
             key,
             node,
-            fills,
+            funding,
             stop_reason: Mutex::new(Some(
                 "the gate hasn't compared lnd with its journal yet".into(),
             )),
@@ -118,7 +118,7 @@ impl Gate {
 }
 
 const NODE: &str = "node";
-const FILLS: &str = "fills";
+const FUNDING: &str = "funding";
 
 fn open_journal(config: &Config) -> Result<Journal, Box<dyn Error>> {
     let path = config.data.join("journal.db");
@@ -150,15 +150,15 @@ pub async fn meet_lnd(config: &Config) -> Result<(Address, Address), Box<dyn Err
             return Err(format!("this is the gate of node {recorded}, not {node}").into());
         }
     }
-    let fills = if let Some(address) = journal.setting(FILLS)? {
+    let funding = if let Some(address) = journal.setting(FUNDING)? {
         address
     } else {
         // After a crash before it is stored, lnd makes another one. Nobody has seen the first.
         let address = lnd.new_address().await?;
-        journal.set(FILLS, &address)?;
+        journal.set(FUNDING, &address)?;
         address
     };
-    Ok((node, fills))
+    Ok((node, funding))
 }
 
 /// Locks a mutex even if another thread panicked while it had the lock: each change of these values is a single step.

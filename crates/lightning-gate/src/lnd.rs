@@ -249,18 +249,17 @@ pub struct AnswerParts {
 
 fn unavailable(error: reqwest::Error) -> LndError {
     let error = error.without_url();
-    let mut message = error.to_string();
     // reqwest's own message names no cause.
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        message = format!("{message}: {error}");
-        cause = error.source();
-    }
-    LndError::Unavailable(message)
+    let causes = std::iter::successors::<&dyn Error, _>(Some(&error), |error| (*error).source());
+    LndError::Unavailable(causes.map(ToString::to_string).collect::<Vec<_>>().join(": "))
 }
 
 fn unreadable(error: &serde_json::Error) -> LndError {
     LndError::Unavailable(format!("its answer can't be read: {error}"))
+}
+
+fn field<T: DeserializeOwned>(answer: &Value, name: &str) -> Result<T, LndError> {
+    T::deserialize(answer.get(name).unwrap_or(&Value::Null)).map_err(|error| unreadable(&error))
 }
 
 /// Turns lnd's error for something that it doesn't have into `None`.
@@ -339,7 +338,12 @@ impl Lnd {
         self.ask(self.request(Method::GET, path)).await
     }
 
-    async fn post<T: DeserializeOwned>(&self, path: &str, body: &Value) -> Result<T, LndError> {
+    /// Reads one field of an answer.
+    async fn get_field<T: DeserializeOwned>(&self, path: &str, name: &str) -> Result<T, LndError> {
+        field(&self.get(path).await?, name)
+    }
+
+    async fn post(&self, path: &str, body: &Value) -> Result<Value, LndError> {
         self.ask(self.request(Method::POST, path).json(body)).await
     }
 
@@ -355,30 +359,18 @@ impl Lnd {
 
     /// lnd's configuration.
     pub async fn settings(&self) -> Result<BTreeMap<String, String>, LndError> {
-        #[derive(Deserialize)]
-        struct All {
-            config: BTreeMap<String, String>,
-        }
-        self.get("/v1/getdebuginfo").await.map(|All { config }| config)
+        self.get_field("/v1/getdebuginfo", "config").await
     }
 
     /// Makes a Bitcoin address of the node's own wallet.
     pub async fn new_address(&self) -> Result<Address, LndError> {
-        #[derive(Deserialize)]
-        struct Made {
-            address: Address,
-        }
-        self.get("/v1/newaddress?type=0").await.map(|Made { address }| address)
+        self.get_field("/v1/newaddress?type=0", "address").await
     }
 
     /// Makes an invoice for this many satoshis.
     pub async fn make_invoice(&self, amount: Amount) -> Result<String, LndError> {
-        #[derive(Deserialize)]
-        struct Made {
-            payment_request: String,
-        }
         let body = json!({ "value": amount, "expiry": INVOICE_VALID_S });
-        self.post("/v1/invoices", &body).await.map(|made: Made| made.payment_request)
+        field(&self.post("/v1/invoices", &body).await?, "payment_request")
     }
 
     /// `hash` is the payment hash in hex.
@@ -395,8 +387,7 @@ impl Lnd {
     /// Succeeds also if the invoice was cancelled before, and fails if it was paid.
     pub async fn cancel_invoice(&self, hash: &str) -> Result<(), LndError> {
         let hash = STANDARD.encode(hex::decode(hash).unwrap_or_default());
-        let answer = self.post("/v2/invoices/cancel", &json!({ "payment_hash": hash })).await;
-        answer.map(|_: Value| ())
+        self.post("/v2/invoices/cancel", &json!({ "payment_hash": hash })).await.map(drop)
     }
 
     /// Each invoice that is made or paid from now on.
@@ -433,12 +424,8 @@ impl Lnd {
 
     /// The transactions of the node's own wallet since this block, and those that wait for one.
     pub async fn transactions(&self, since: u32) -> Result<Vec<Transaction>, LndError> {
-        #[derive(Deserialize)]
-        struct All {
-            transactions: Vec<Transaction>,
-        }
         let path = format!("/v1/transactions?start_height={since}&end_height=-1");
-        self.get(&path).await.map(|All { transactions }| transactions)
+        self.get_field(&path, "transactions").await
     }
 
     /// What a payment out of the node's own wallet costs.
@@ -450,13 +437,9 @@ impl Lnd {
 
     /// The present fee rate, in satoshis per virtual byte.
     pub async fn fee_rate(&self) -> Result<Amount, LndError> {
-        #[derive(Deserialize)]
-        struct Rate {
-            /// Per 1,000 units of weight, which are 250 virtual bytes.
-            sat_per_kw: Amount,
-        }
         let path = format!("/v2/wallet/estimatefee/{CONFIRMATION_TARGET}");
-        let Rate { sat_per_kw } = self.get(&path).await?;
+        // The rate is per 1,000 units of weight, which are 250 virtual bytes.
+        let sat_per_kw: Amount = self.get_field(&path, "sat_per_kw").await?;
         Ok(Amount::new(sat_per_kw.units().div_ceil(250)))
     }
 
@@ -469,7 +452,7 @@ impl Lnd {
         label: &str,
     ) -> Result<(), LndError> {
         let body = json!({ "addr": to, "amount": amount, "sat_per_vbyte": rate, "label": label });
-        self.post("/v1/transactions", &body).await.map(|_: Value| ())
+        self.post("/v1/transactions", &body).await.map(drop)
     }
 
     /// Opens a channel. It can be found by its `memo`, also after a crash.
@@ -487,7 +470,7 @@ impl Lnd {
             "sat_per_vbyte": rate,
             "memo": memo,
         });
-        self.post("/v1/channels", &body).await.map(|_: Value| ())
+        self.post("/v1/channels", &body).await.map(drop)
     }
 
     /// Closes a channel together with its peer.
@@ -499,11 +482,7 @@ impl Lnd {
     }
 
     pub async fn channels(&self) -> Result<Vec<Channel>, LndError> {
-        #[derive(Deserialize)]
-        struct All {
-            channels: Vec<Channel>,
-        }
-        self.get("/v1/channels").await.map(|All { channels }| channels)
+        self.get_field("/v1/channels", "channels").await
     }
 
     pub async fn pending_channels(&self) -> Result<Pending, LndError> {
@@ -511,20 +490,12 @@ impl Lnd {
     }
 
     pub async fn closed_channels(&self) -> Result<Vec<Closed>, LndError> {
-        #[derive(Deserialize)]
-        struct All {
-            channels: Vec<Closed>,
-        }
-        self.get("/v1/channels/closed").await.map(|All { channels }| channels)
+        self.get_field("/v1/channels/closed", "channels").await
     }
 
     /// What the node's own wallet has, also unconfirmed, in satoshis.
     pub async fn on_chain(&self) -> Result<Amount, LndError> {
-        #[derive(Deserialize)]
-        struct Balance {
-            total_balance: Amount,
-        }
-        self.get("/v1/balance/blockchain").await.map(|balance: Balance| balance.total_balance)
+        self.get_field("/v1/balance/blockchain", "total_balance").await
     }
 }
 

@@ -25,7 +25,7 @@ use zeroize::Zeroizing;
 
 /// The gate beside a Lightning node: pays only what signers have signed
 #[derive(Parser)]
-#[command(version)]
+#[command(version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Arguments {
     #[command(subcommand)]
     command: Command,
@@ -91,8 +91,8 @@ async fn init(config: &Config) -> Result<(), Failure> {
         write_durably(&file, seed.as_slice(), Existing::Keep)?;
     }
     let gate_key = TlsPublicKey(read_key(config)?.public_key());
-    let (node, fills) = meet_lnd(config).await?;
-    writeln!(stdout(), "node: {node}\nfills: {fills}\ngate_key: {gate_key}")?;
+    let (node, funding) = meet_lnd(config).await?;
+    writeln!(stdout(), "node: {node}\nfunding: {funding}\ngate_key: {gate_key}")?;
     Ok(())
 }
 

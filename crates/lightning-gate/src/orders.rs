@@ -313,7 +313,7 @@ impl Gate {
         match &task.order.act {
             Act::Pay { invoice, max_fee } => self.lnd.pay(invoice, *max_fee).await?,
             Act::Open { peer, amount, max_fee } => {
-                let fee = self.lnd.estimate(&self.fills, *amount).await?;
+                let fee = self.lnd.estimate(&self.funding, *amount).await?;
                 let more = fee.rate.units().saturating_mul(EXTRA_OUTPUT_VBYTES);
                 let cost = fee.fee_sat.units().saturating_add(more);
                 if cost > max_fee.units() {

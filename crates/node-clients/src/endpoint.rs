@@ -39,10 +39,10 @@ pub enum Credentials {
 
 #[derive(Clone)]
 pub struct Endpoint {
-    url: reqwest::Url,
+    pub(crate) url: reqwest::Url,
     credentials: Credentials,
-    time_limit: Duration,
-    tls: Option<Arc<ClientConfig>>,
+    pub(crate) time_limit: Duration,
+    pub(crate) tls: Option<Arc<ClientConfig>>,
 }
 
 impl Endpoint {
@@ -76,18 +76,6 @@ impl Endpoint {
         self
     }
 
-    pub(crate) fn tls(&self) -> Option<&ClientConfig> {
-        self.tls.as_deref()
-    }
-
-    pub(crate) fn time_limit(&self) -> Duration {
-        self.time_limit
-    }
-
-    pub(crate) fn url(&self) -> &reqwest::Url {
-        &self.url
-    }
-
     /// Host and port. Leaves out path and query, which may contain a provider's access key.
     pub fn name(&self) -> String {
         let host = self.url.host_str().unwrap_or("?");
@@ -105,10 +93,8 @@ impl Endpoint {
                 let (user, password) = line.split_once(':').ok_or_else(|| {
                     format!("{} has no line of the form user:password", file.display())
                 })?;
-                Ok(Some(Login {
-                    user: user.to_owned(),
-                    password: Zeroizing::new(password.to_owned()),
-                }))
+                let password = Zeroizing::new(password.to_owned());
+                Ok(Some(Login { user: user.to_owned(), password }))
             }
             Credentials::PasswordFile { user, file } => {
                 Ok(Some(Login { user: user.clone(), password: first_line(file).await? }))

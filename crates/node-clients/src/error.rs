@@ -63,3 +63,14 @@ impl NodeError {
         matches!(self, Self::Unavailable { .. })
     }
 }
+
+/// Converts errors that mean "not found" to `None`. `means_absent` gets the node's code and message.
+pub(crate) fn absent_if<T>(
+    answer: Result<T, NodeError>,
+    means_absent: impl Fn(i64, &str) -> bool,
+) -> Result<Option<T>, NodeError> {
+    match answer {
+        Err(NodeError::Rejected { code, message, .. }) if means_absent(code, &message) => Ok(None),
+        answer => answer.map(Some),
+    }
+}

@@ -8,30 +8,24 @@ use serde::Deserialize;
 #[serde(try_from = "String")]
 pub(crate) struct Hash(pub(crate) String);
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "expected a hash of 64 hexadecimal digits, with or without 0x; this text has {0} characters, or some that are not digits"
-)]
-pub(crate) struct HashError(usize);
-
 impl TryFrom<String> for Hash {
-    type Error = HashError;
+    type Error = String;
 
-    fn try_from(text: String) -> Result<Self, HashError> {
+    fn try_from(text: String) -> Result<Self, String> {
         let digits = text.strip_prefix("0x").unwrap_or(&text);
         if digits.len() == 64 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             Ok(Self(digits.to_ascii_lowercase()))
         } else {
-            Err(HashError(digits.chars().count()))
+            Err(format!("expected a hash of 64 hexadecimal digits, not '{digits:.80}'"))
         }
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Hash, HashError};
+    use super::Hash;
 
-    fn read(text: &str) -> Result<Hash, HashError> {
+    fn read(text: &str) -> Result<Hash, String> {
         Hash::try_from(text.to_owned())
     }
 
@@ -45,8 +39,8 @@ mod tests {
 
     #[test]
     fn a_hash_must_have_32_bytes() {
-        for (text, length) in [("", 0), ("0x", 0), ("53", 2), ("zz", 2)] {
-            assert_eq!(read(text), Err(HashError(length)));
+        for text in ["", "0x", "53", "zz"] {
+            assert!(read(text).unwrap_err().contains("64 hexadecimal digits"), "{text}");
         }
         assert!(read(&"zz".repeat(32)).is_err());
         assert!(read(&"53".repeat(33)).is_err());

@@ -30,12 +30,13 @@
 mod address_index;
 pub mod bitcoin_core;
 pub mod cardano;
+mod collector;
 mod compare;
 mod endpoint;
 mod error;
 pub mod ethereum;
 mod hash;
-mod identity;
+
 pub mod lightning;
 mod moved;
 mod port;
@@ -46,6 +47,7 @@ pub mod starknet;
 mod tests;
 mod transport;
 pub mod tron;
+mod verdict;
 
 pub use address_index::AddressIndex;
 pub use bitcoin_core::BitcoinNode;
@@ -57,7 +59,7 @@ pub use ethereum::EthereumNode;
 pub use lightning::LightningNode;
 pub use port::{
     Answer, Arrival, Block, ChainNode, Delay, Held, Holdings, Inclusion, IsOurs, Items, Liquidity,
-    Rejection, RejectionReason, Submission, TransactionStatus,
+    Rejection, RejectionReason, ScanScope, Submission, TransactionStatus,
 };
 pub use solana::SolanaNode;
 pub use starknet::StarknetNode;
@@ -77,13 +79,17 @@ pub type Connect = fn(Network, Endpoint) -> Result<Arc<dyn ChainNode>, ConnectEr
 
 /// The client of each chain family, by the namespace in the CAIP-2 ids of its networks.
 pub static CLIENTS: &[(&str, Connect)] = &[
-    ("bip122", bitcoin_core::connect),
-    ("eip155", ethereum::connect),
-    ("solana", solana::connect),
-    ("tron", tron::connect),
-    ("cardano", cardano::connect),
-    ("starknet", starknet::connect),
-    ("bolt", lightning::connect),
+    ("bip122", |network, endpoint| {
+        Ok(Arc::new(BitcoinNode::new(endpoint, strongroom_chains::bitcoin::Chain::of(network)?)?))
+    }),
+    ("eip155", |network, endpoint| {
+        Ok(Arc::new(EthereumNode::new(endpoint, strongroom_chains::ethereum::Chain::of(network)?)?))
+    }),
+    ("solana", |network, endpoint| Ok(Arc::new(SolanaNode::new(endpoint, network)?))),
+    ("tron", |network, endpoint| Ok(Arc::new(TronNode::new(endpoint, network)?))),
+    ("cardano", |network, endpoint| Ok(Arc::new(CardanoNode::new(endpoint, network)?))),
+    ("starknet", |network, endpoint| Ok(Arc::new(StarknetNode::new(endpoint, network)?))),
+    ("bolt", |network, endpoint| Ok(Arc::new(LightningNode::new(endpoint, network)?))),
 ];
 
 /// Creates the client for a network. Doesn't connect yet, so that the server can start while its

@@ -130,16 +130,8 @@ pub trait ChainNode: Any + Send + Sync {
         Box::pin(async { Ok(None) })
     }
 
-    /// The balances or UTXOs of these addresses in native coins, `tokens` and `items`: after the
-    /// block at `height`, or now if the node doesn't know earlier states. `None` while the node is
-    /// busy with another such call. Can take hours.
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        items: &'a Items,
-        height: u64,
-    ) -> Answer<'a, Option<Holdings>>;
+    /// The balances or UTXOs in this scope. `None` while the node is busy with another such call. Can take hours.
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>>;
 
     /// Which of these UTXOs are unspent now, for a node that can't find them by their addresses, as btcd.
     /// `None` from all other nodes, because [`Self::holdings`] finds more.
@@ -152,13 +144,23 @@ pub trait ChainNode: Any + Send + Sync {
     fn holdings_progress(&self) -> Answer<'_, Option<u8>>;
 }
 
+/// The addresses whose funds a node is asked for, in native coins, `tokens` and `items`.
+#[derive(Clone, Copy)]
+pub struct ScanScope<'a> {
+    pub addresses: &'a [Address],
+    pub tokens: &'a Tokens,
+    pub items: &'a Items,
+    /// The state after this block counts, or the present one if the node doesn't know earlier states.
+    pub height: u64,
+}
+
 /// What a Lightning node of ours has, in satoshis.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Liquidity {
     /// The node's public key.
     pub node: Address,
     /// The Bitcoin address to which we pay more funds for the node.
-    pub fills: Address,
+    pub funding: Address,
     pub total: Amount,
     pub in_channels: Amount,
     /// The amount that still has to come back from closed channels.
@@ -222,9 +224,7 @@ impl Holdings {
         if balance.is_none() {
             self.unreadable.insert(asset);
         }
-        let address = address.clone();
-        let amount = balance.unwrap_or_default();
-        self.held.push(Held { address, asset, amount, outpoint: None, confirmations: 1 });
+        self.held.push(Held::balance(address, asset, balance.unwrap_or_default()));
     }
 }
 
@@ -238,6 +238,12 @@ pub struct Held {
     pub outpoint: Option<OutPoint>,
     /// Counts the UTXO's own block and the one in `at`. 1 for a balance.
     pub confirmations: u64,
+}
+
+impl Held {
+    pub(crate) fn balance(address: &Address, asset: Asset, amount: Amount) -> Self {
+        Self { address: address.clone(), asset, amount, outpoint: None, confirmations: 1 }
+    }
 }
 
 /// The status of a transaction on this node.
@@ -262,6 +268,14 @@ pub struct Inclusion {
     pub cost: Option<Amount>,
 }
 
+impl TransactionStatus {
+    /// The status of a transaction in the block `at`, while the last block has the height `tip`.
+    pub(crate) fn in_block(at: BlockRef, tip: u64, succeeded: bool, cost: Option<Amount>) -> Self {
+        let confirmations = tip.saturating_sub(at.height).saturating_add(1);
+        Self::InBlock(Inclusion { at, confirmations, succeeded, cost })
+    }
+}
+
 /// The result of a submission.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Submission {
@@ -270,6 +284,12 @@ pub enum Submission {
     /// The transaction is already in the memory pool or in a block.
     AlreadyKnown,
     Rejected(Rejection),
+}
+
+impl Submission {
+    pub(crate) fn is_rejected_as(&self, reason: RejectionReason) -> bool {
+        matches!(self, Self::Rejected(rejection) if rejection.reason == reason)
+    }
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -8,7 +8,7 @@ use strongroom_domain::{Address, Amount, Asset, Bytes, Network, Token, Tokens};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{Block, Credentials, Endpoint, Items, NodeError, connect};
+use crate::{Block, Credentials, Endpoint, Items, NodeError, ScanScope, connect};
 
 /// What is answered to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
 type Answers = Vec<(&'static str, Value)>;
@@ -80,7 +80,7 @@ async fn block_5_with(
 fn admitted(asset: &str, id: &str) -> (Asset, Tokens) {
     let asset = asset.parse().unwrap();
     let id = id.parse().unwrap();
-    let token = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+    let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
     (asset, Tokens([(asset, token)].into()))
 }
 
@@ -286,7 +286,16 @@ async fn a_contract_that_tells_no_balance_concerns_only_its_token() {
         let (asset, tokens) = admitted(asset, id);
         let node = connect(asset.network(), serve(answers).await).unwrap();
         let own = [own.parse().unwrap()];
-        let holdings = node.holdings(&own, &tokens, &Items::new(), 5).await.unwrap().unwrap();
+        let holdings = node
+            .holdings(ScanScope {
+                addresses: &own,
+                tokens: &tokens,
+                items: &Items::new(),
+                height: 5,
+            })
+            .await
+            .unwrap()
+            .unwrap();
         let held: Vec<_> = holdings.held.iter().map(|held| held.amount.units()).collect();
         assert_eq!(held, [9, expected.unwrap_or_default()], "{asset}");
         assert_eq!(
@@ -309,7 +318,15 @@ async fn a_scan_of_balances_reports_its_progress() {
         let node = connect(network, serve(answers).await).unwrap();
         assert_eq!(node.holdings_progress().await, Ok(Some(0)), "{network}");
         let addresses: Vec<Address> = vec![address.parse().unwrap(); 4];
-        node.holdings(&addresses, &Tokens::default(), &Items::new(), 5).await.unwrap().unwrap();
+        node.holdings(ScanScope {
+            addresses: &addresses,
+            tokens: &Tokens::default(),
+            items: &Items::new(),
+            height: 5,
+        })
+        .await
+        .unwrap()
+        .unwrap();
         // Three of the four addresses were done when the client asked for the last one.
         assert_eq!(node.holdings_progress().await, Ok(Some(75)), "{network}");
     }

@@ -9,7 +9,7 @@ use strongroom_projections::{DAILY_BALANCES, Filter};
 
 use crate::{
     escape::{Markup, markup},
-    format::{asset_name, list_amount, plain, thousandths, value},
+    format::{asset_name, list_amount, plain, thousandths},
     frame::PageContext,
 };
 
@@ -59,7 +59,7 @@ pub(super) async fn chart(
     } else {
         "at today’s prices, without assets that have none"
     };
-    let shown = |hundredths| plain(&format!("{} {}", value(hundredths), context.currency()));
+    let shown = |hundredths| plain(&context.with_currency(hundredths));
     Ok(Some(draw(note.to_owned(), &values, shown)))
 }
 

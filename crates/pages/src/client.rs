@@ -3,29 +3,27 @@
 use std::cmp::Reverse;
 
 use askama::Template;
-use serde_json::json;
 use strongroom_api::{
     failure::Failure,
     rest::{Id, Problem},
 };
 use strongroom_domain::{
-    Amount, Asset, Branch, ClientId, Network, Timestamp, WalletId, charter::Role,
-    freeze::FreezeScope, labels::Labelled, next_path,
+    Asset, Branch, ClientId, Network, WalletId, freeze::FreezeScope, labels::Labelled, next_path,
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, CLIENTS, DEPOSITS, FREEZES, Filter, Page as RowRange, Row, TRANSFERS,
 };
 
 use crate::{
-    clients::{NamedOption, coin_options, standing},
-    deposits::is_held,
+    cells,
+    clients::{balances, coin_options, status},
+    deposits::deposit_state,
     escape::Markup,
-    format::{
-        Tone, ago, asset_name, copyable_address, copyable_id, full_amount, list_amount, name,
-        qr_code, short_id, state, state_as, time, value,
-    },
+    format::{self, asset_name, short_id, value},
     frame::{Page, PageContext},
+    freezes::FreezeNotice,
     limits::limits,
+    list::Choice,
     withdrawals::transfer_state,
 };
 
@@ -36,71 +34,23 @@ const MAX_MOVEMENTS: u8 = 10;
 
 #[derive(Template)]
 #[template(path = "client.html")]
-struct ClientPage {
-    id: String,
-    name: Markup,
-    label: String,
+struct ClientPage<'a> {
+    context: &'a PageContext,
+    id: ClientId,
+    row: Row,
     /// `None` if a price is missing.
     value: Option<String>,
-    currency: String,
-    freezes: Vec<FreezeNotice>,
-    accounts: Vec<AccountLine>,
+    /// The freezes that stop all of the client's withdrawals. A freeze's row is empty until the reports have it.
+    freezes: Vec<(FreezeNotice, Row)>,
+    accounts: Vec<Row>,
     has_more_accounts: bool,
-    movements: Vec<MovementLine>,
+    /// Rows of withdrawals and of deposits.
+    movements: Vec<Row>,
     /// `None` if the person may not read addresses.
     addresses: Option<Vec<AddressBlock>>,
-    about: ClientFacts,
     limits: Option<Markup>,
-    actions: ClientActions,
-}
-
-/// The things that the person may do on the page.
-struct ClientActions {
-    can_pay: bool,
-    can_freeze: bool,
-    can_rename: bool,
     /// The coins in which the person can open an account.
-    coins: Vec<NamedOption>,
-}
-
-struct ClientFacts {
-    standing: Markup,
-    class: String,
-    review_by: Option<Markup>,
-    since: Markup,
-    id: Markup,
-}
-
-struct FreezeNotice {
-    is_of_client: bool,
-    person: String,
-    reason: String,
-    /// `None` until the reports have the freeze.
-    since: Option<Markup>,
-    /// The open proposal to lift it.
-    proposal: Option<String>,
-}
-
-struct AccountLine {
-    asset: String,
-    label: String,
-    total: Markup,
-    on_hold: Option<Markup>,
-    available: Markup,
-    value: String,
-    /// The amount that the client owes after a reorganisation.
-    shortfall: Option<Markup>,
-}
-
-/// A withdrawal or a deposit.
-struct MovementLine {
-    position: u64,
-    path: String,
-    title: String,
-    sign: char,
-    amount: Markup,
-    state: Markup,
-    time: Markup,
+    coins: Vec<Choice>,
 }
 
 /// The newest address of an account in a network's coin, and the form for another.
@@ -110,16 +60,41 @@ struct AddressBlock {
     /// The position of the entry that created the address, or else the account.
     position: u64,
     /// `None` if the account has no address to which the client should pay.
-    address: Option<Markup>,
-    qr_code: Option<Markup>,
+    address: Option<String>,
     note: &'static str,
     /// The wallets at which the person can create an address.
-    wallets: Vec<NamedOption>,
+    wallets: Vec<Choice>,
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let client = context.application.row(&context.caller, &CLIENTS, id).await?;
-    Ok(context.page("Client", &client_page(&context, id, &client).await?))
+    let row = context.row(&CLIENTS, id).await?;
+    let (accounts, has_more_accounts) = accounts(&context, id).await?;
+    let mut freezes = Vec::new();
+    for freeze in context.freezes(&[FreezeScope::Client(id), FreezeScope::Everything]) {
+        let freeze_row = context.row(&FREEZES, freeze.id).await.unwrap_or_default();
+        freezes.push((freeze, freeze_row));
+    }
+    // Addresses belong to wallets, which a caller who is limited to some clients can't read.
+    let addresses = match context.caller.clients {
+        None => Some(addresses(&context, &accounts).await?),
+        Some(_) => None,
+    };
+    // The client's row has all balances, also those of accounts that aren't shown.
+    let total = context.total(balances(&context, &row)?);
+    let page = ClientPage {
+        context: &context,
+        id,
+        row,
+        value: total.filter(|_| !context.currency.is_empty()).map(value),
+        freezes,
+        accounts,
+        has_more_accounts,
+        movements: movements(&context, id).await?,
+        addresses,
+        limits: limits(&context, Some(id))?,
+        coins: if context.may("open-account") { coin_options(&context) } else { Vec::new() },
+    };
+    context.page("Client", &page)
 }
 
 /// Reads a client's oldest accounts, and whether there are more.
@@ -133,155 +108,18 @@ pub(super) async fn accounts(
     Ok((rows, next.is_some()))
 }
 
-async fn client_page(
-    context: &PageContext,
-    id: ClientId,
-    client: &Row,
-) -> Result<ClientPage, Failure> {
-    let (accounts, has_more_accounts) = accounts(context, id).await?;
-    let account_lines = accounts.iter().map(|account| account_line(context, account));
-    let account_lines = account_lines.collect::<Result<_, _>>()?;
-    // The client's row has all balances, also those of accounts that aren't shown.
-    let balances: Vec<(Asset, Amount)> = client.read("totals")?;
-    let currency = context.currency();
-    let freezes = freezes(context, id).await;
-    // Addresses belong to wallets, which a caller who is limited to some clients can't read.
-    let may_read_addresses = context.caller.clients.is_none();
-    Ok(ClientPage {
-        id: id.to_string(),
-        name: name(client.text("label"), client.text("client")),
-        label: client.text("label").to_owned(),
-        value: context.total(balances).filter(|_| !currency.is_empty()).map(value),
-        currency,
-        accounts: account_lines,
-        has_more_accounts,
-        movements: movements(context, id).await?,
-        addresses: if may_read_addresses {
-            Some(addresses(context, &accounts).await?)
-        } else {
-            None
-        },
-        about: facts(context, client)?,
-        limits: limits(context, Some(id))?,
-        actions: ClientActions {
-            can_pay: context.may("request-transfer") && freezes.is_empty(),
-            can_freeze: context.caller.roles.contains(&Role::Officer),
-            can_rename: context.may("change-label"),
-            coins: if context.may("open-account") { coin_options(context) } else { Vec::new() },
-        },
-        freezes,
-    })
-}
-
-fn facts(context: &PageContext, client: &Row) -> Result<ClientFacts, Failure> {
-    let review_by: Option<Timestamp> = client.read("review_by")?;
-    Ok(ClientFacts {
-        standing: standing(context, client)?,
-        class: client.text("class").to_owned(),
-        review_by: review_by.map(|due| time(due, context.now)),
-        since: time(client.read("created_at")?, context.now),
-        id: copyable_id(client.text("client")),
-    })
-}
-
-/// The freezes that stop all of the client's withdrawals. Empty if the person may not read freezes.
-async fn freezes(context: &PageContext, client: ClientId) -> Vec<FreezeNotice> {
-    if !context.may("read-freezes") {
-        return Vec::new();
-    }
-    let scopes = [FreezeScope::Client(client), FreezeScope::Everything];
-    let in_force: Vec<_> = context.application.bus().read(|state| {
-        let covering =
-            state.freezes.standing().filter(|(_, frozen)| scopes.contains(&frozen.scope));
-        covering.map(|(id, frozen)| (id, frozen.clone())).collect()
-    });
-    let mut notices = Vec::new();
-    for (id, frozen) in in_force {
-        let row = context.application.row(&context.caller, &FREEZES, id).await.ok();
-        let set_at = row.and_then(|row| row.read::<Timestamp>("set_at").ok());
-        let subject = json!({ "unfreeze": { "freeze": id } });
-        let proposal = context.proposals.iter().find(|row| *row.get("subject") == subject);
-        notices.push(FreezeNotice {
-            is_of_client: frozen.scope != FreezeScope::Everything,
-            person: context.person(&frozen.person.to_string()),
-            reason: frozen.reason,
-            since: set_at.map(|at| time(at, context.now)),
-            proposal: proposal.map(|row| row.text("proposal").to_owned()),
-        });
-    }
-    notices
-}
-
-fn account_line(context: &PageContext, account: &Row) -> Result<AccountLine, Failure> {
-    let tokens = &context.tokens;
-    let asset: Asset = account.read("asset")?;
-    let total: Amount = account.read("total")?;
-    let on_hold: Amount = account.read("pending")?;
-    let shortfall: Amount = account.read("shortfall")?;
-    Ok(AccountLine {
-        asset: asset_name(asset),
-        label: account.text("label").to_owned(),
-        total: list_amount(tokens, total, asset),
-        on_hold: (!on_hold.is_zero()).then(|| list_amount(tokens, on_hold, asset)),
-        available: list_amount(tokens, account.read("available")?, asset),
-        value: context.value(total, asset),
-        shortfall: (!shortfall.is_zero()).then(|| full_amount(tokens, shortfall, asset)),
-    })
-}
-
 /// The client's newest withdrawals and deposits, as far as the person may read them.
-async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<MovementLine>, Failure> {
+async fn movements(context: &PageContext, client: ClientId) -> Result<Vec<Row>, Failure> {
     let id = client.to_string();
-    let mut lines = Vec::new();
-    if context.may("read-transfers") {
-        let filter = Filter::equals("client", &id);
-        for row in context.newest(&TRANSFERS, filter, MAX_MOVEMENTS.into()).await? {
-            lines.push(withdrawal_line(context, &row)?);
-        }
-    }
-    if context.may("read-deposits") {
-        let filter = Filter { search: vec![id.clone()], ..Filter::default() };
-        for row in context.newest(&DEPOSITS, filter, MAX_MOVEMENTS.into()).await? {
-            // The search also finds the deposits of others who have this id in a label.
-            if row.text("client") == id {
-                lines.push(deposit_line(context, &row)?);
-            }
-        }
-    }
-    lines.sort_by_key(|line| Reverse(line.position));
-    lines.truncate(MAX_MOVEMENTS.into());
-    Ok(lines)
-}
-
-fn withdrawal_line(context: &PageContext, row: &Row) -> Result<MovementLine, Failure> {
-    Ok(MovementLine {
-        position: row.position(),
-        path: format!("/withdrawals/{}", row.text("transaction")),
-        title: match row.text("destination_label") {
-            "" => "Withdrawal".to_owned(),
-            label => format!("To {label}"),
-        },
-        sign: '−',
-        amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        state: transfer_state(context, row),
-        time: ago(row.read("requested_at")?, context.now),
-    })
-}
-
-fn deposit_line(context: &PageContext, row: &Row) -> Result<MovementLine, Failure> {
-    Ok(MovementLine {
-        position: row.position(),
-        path: format!("/deposits/{}", row.text("deposit")),
-        title: "Deposit".to_owned(),
-        sign: '+',
-        amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        state: if is_held(context, row) {
-            state_as(Tone::Held, "Held")
-        } else {
-            state(row.text("state"))
-        },
-        time: ago(row.read("seen_at")?, context.now),
-    })
+    let limit = MAX_MOVEMENTS.into();
+    let mut rows = context.readable(&TRANSFERS, Filter::equals("client", &id), limit).await?;
+    let search = Filter { search: vec![id.clone()], ..Filter::default() };
+    rows.extend(context.readable(&DEPOSITS, search, limit).await?);
+    // The search also finds the deposits of others who have this id in a label.
+    rows.retain(|row| row.text("client") == id);
+    rows.sort_by_key(|row| Reverse(row.position()));
+    rows.truncate(MAX_MOVEMENTS.into());
+    Ok(rows)
 }
 
 /// The newest block comes first, so that a person sees the address that they have just created.
@@ -329,8 +167,7 @@ async fn address_block(
             label => format!("{asset}: {label}"),
         },
         position: newest.as_ref().unwrap_or(account).position(),
-        address: address.map(copyable_address),
-        qr_code: address.map(qr_code),
+        address: address.map(str::to_owned),
         note: if lacks_wallet {
             "No wallet has a free address: create a wallet first."
         } else {
@@ -341,7 +178,7 @@ async fn address_block(
 }
 
 fn is_given_up(context: &PageContext, wallet: WalletId) -> bool {
-    context.application.bus().read(|state| {
+    context.state(|state| {
         let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
         holding.is_none_or(|holding| holding.rotation.is_some())
     })
@@ -352,11 +189,11 @@ fn wallet_options(
     context: &PageContext,
     network: Network,
     current: Option<WalletId>,
-) -> Vec<NamedOption> {
+) -> Vec<Choice> {
     if !context.may("read-wallets") {
         return Vec::new();
     }
-    context.application.bus().read(|state| {
+    context.state(|state| {
         let mut wallets = Vec::new();
         for (id, wallet) in &state.wallets {
             let Ok(holding) = wallet.holding() else { continue };
@@ -372,8 +209,8 @@ fn wallet_options(
             let value = id.to_string();
             let label = state.labels.of(Labelled::Wallet(id));
             let label = label.map_or_else(|| format!("…{}", short_id(&value)), ToString::to_string);
-            let name = format!("{label} ({})", json!(tier).as_str().unwrap_or_default());
-            NamedOption { value, name }
+            let words = format!("{label} ({})", tier.name());
+            Choice { value, words }
         });
         options.collect()
     })

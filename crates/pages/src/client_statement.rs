@@ -10,9 +10,10 @@ use strongroom_domain::{Amount, Asset, ClientId, Date, Timestamp};
 use strongroom_projections::{CLIENTS, Page as RowRange, Row, StatementScope};
 
 use crate::{
+    cells,
     client::accounts,
     escape::Markup,
-    format::{asset_name, full_amount, full_time, name, time, value, words},
+    format::{self, asset_name, time, value_or_none, words},
     frame::{Page, PageContext},
 };
 
@@ -51,12 +52,10 @@ impl StatementDays {
 
 #[derive(Template)]
 #[template(path = "client-statement.html")]
-struct ClientStatement {
-    id: String,
-    name: Markup,
+struct ClientStatement<'a> {
+    context: &'a PageContext,
+    client: &'a Row,
     days: StatementDays,
-    month_before: String,
-    made_at: Markup,
     /// Empty if the statement has no values.
     currency: String,
     total_value: String,
@@ -65,14 +64,12 @@ struct ClientStatement {
 }
 
 struct AccountSection {
-    title: String,
     asset: Asset,
+    title: String,
     unit: String,
     opening: String,
     closing: String,
     closing_amount: Amount,
-    closing_with_unit: Markup,
-    value: String,
     lines: Vec<PostingLine>,
     posting_count: u32,
     is_incomplete: bool,
@@ -94,7 +91,7 @@ struct PostingLine {
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<Page, Problem> {
-    let client = context.application.row(&context.caller, &CLIENTS, id).await?;
+    let client = context.row(&CLIENTS, id).await?;
     let today = Date::of(context.now);
     let requested: RequestedDays = context.query()?;
     // Nobody knows the balance of a later day.
@@ -112,18 +109,16 @@ pub(super) async fn page(context: PageContext, Id(id): Id<ClientId>) -> Result<P
     let held = sections.iter().filter(|section| !section.closing_amount.is_zero());
     let total = context.total(held.map(|section| (section.asset, section.closing_amount)));
     let page = ClientStatement {
-        id: id.to_string(),
-        name: name(client.text("label"), client.text("client")),
+        context: &context,
+        client: &client,
         days,
-        month_before: days.month_before().query(),
-        made_at: full_time(context.now),
         // Today's prices would give a wrong value for an earlier day.
-        currency: if to == today { context.currency() } else { String::new() },
-        total_value: total.map_or_else(|| "no price".to_owned(), value),
+        currency: if to == today { context.currency.clone() } else { String::new() },
+        total_value: value_or_none(total),
         accounts: sections,
         has_more_accounts,
     };
-    Ok(context.page("Statement", &page))
+    context.page("Statement", &page)
 }
 
 async fn account_section(
@@ -159,8 +154,6 @@ async fn account_section(
         opening: all_decimals(opening, decimals),
         closing: all_decimals(closing, decimals),
         closing_amount: closing,
-        closing_with_unit: full_amount(&context.tokens, closing, asset),
-        value: context.value(closing, asset),
         lines,
         posting_count: u32::try_from(statement.lines.len()).unwrap_or(u32::MAX),
         is_incomplete: statement.next.is_some(),

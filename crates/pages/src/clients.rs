@@ -1,18 +1,18 @@
 //! `/clients`: who has how much, one line for each client. `/clients/new` adds one.
 
-use std::{cmp::Reverse, collections::BTreeSet};
+use std::cmp::Reverse;
 
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, ClientId, Timestamp, freeze::FreezeScope};
+use strongroom_domain::{Amount, Asset, Timestamp};
 use strongroom_projections::{CLIENTS, Filter, Row, TRANSFERS};
 
 use crate::{
+    cells,
     escape::Markup,
-    format::{Tone, ago, asset_name, count, list_amount, name, plain, state, state_as, value},
+    format::{self, Tone, list_amount, state, state_as, value},
     frame::{Page, PageContext},
-    freezes::frozen_scopes,
-    list::ListFilter,
+    list::{Choice, ListFilter, Listing},
 };
 
 /// The most balances in a client's line.
@@ -21,56 +21,44 @@ const MAX_BALANCES: usize = 3;
 const FILTERS: &[ListFilter] = &[
     ListFilter::Search("Part of a name, or ID"),
     ListFilter::Choice(
-        "standing",
+        "status",
         &[("", "All clients"), ("active", "Due diligence done"), ("closed", "Closed")],
     ),
 ];
 
 #[derive(Template)]
 #[template(path = "clients.html")]
-struct Clients {
+struct Clients<'a> {
+    context: &'a PageContext,
+    listing: &'a Listing,
     /// `None` if the person may see only some clients.
     totals: Option<AllClients>,
-    currency: String,
-    can_add: bool,
-    filter: Markup,
-    is_narrowed: bool,
     is_sorted_by_value: bool,
-    lines: Vec<Line>,
-    next: Option<String>,
+    lines: Vec<Line<'a>>,
 }
 
 /// All clients that have an account, whatever the filters say.
 struct AllClients {
-    count: Markup,
-    is_single: bool,
+    count: usize,
     /// `None` if a price is missing.
     value: Option<String>,
 }
 
-struct Line {
-    id: String,
-    name: Markup,
+struct Line<'a> {
+    row: &'a Row,
     /// In hundredths. `None` if a price is missing.
     value: Option<Amount>,
-    largest_balances: Vec<Markup>,
-    further_balances: usize,
-    standing: Markup,
-    last_withdrawal: Markup,
-}
-
-impl Line {
-    fn shown_value(&self) -> String {
-        self.value.map_or_else(|| "no price".to_owned(), value)
-    }
+    /// All balances, the largest first.
+    balances: Vec<Markup>,
+    /// Empty if there is none.
+    last_withdrawal: Row,
 }
 
 pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&CLIENTS, FILTERS).await?;
-    let freezes = frozen_scopes(&context);
     let mut lines = Vec::new();
     for row in &listing.rows {
-        lines.push(line(&context, row, &freezes).await?);
+        lines.push(line(&context, row).await?);
     }
     // No index has values, because they change with prices. Sorting one page of several would mislead.
     let is_later_page = context.uri.query().is_some_and(|query| query.contains("after="));
@@ -78,78 +66,53 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     if is_sorted_by_value {
         lines.sort_by_key(|line| Reverse(line.value));
     }
-    let page = Clients {
-        totals: context.caller.clients.is_none().then(|| totals(&context)),
-        currency: context.currency(),
-        can_add: context.may("open-account"),
-        filter: listing.filter,
-        is_narrowed: listing.is_narrowed,
-        is_sorted_by_value,
-        lines,
-        next: listing.next,
-    };
-    Ok(context.page("Clients", &page))
+    let totals = context.caller.clients.is_none().then(|| totals(&context));
+    let page = Clients { context: &context, listing: &listing, totals, is_sorted_by_value, lines };
+    context.page("Clients", &page)
 }
 
 fn totals(context: &PageContext) -> AllClients {
-    let bus = context.application.bus();
-    let client_count = bus.read(|state| state.account_holders.len());
-    let owed: Vec<(Asset, Amount)> = bus.read(|state| {
+    let owed: Vec<(Asset, Amount)> = context.state(|state| {
         let claims = state.claimed.iter().filter(|(_, claim)| !claim.total.is_zero());
         claims.map(|(asset, claim)| (*asset, claim.total)).collect()
     });
     AllClients {
-        count: count(u64::try_from(client_count).unwrap_or(u64::MAX)),
-        is_single: client_count == 1,
-        value: context.total(owed).filter(|_| !context.currency().is_empty()).map(value),
+        count: context.state(|state| state.account_holders.len()),
+        value: context.total(owed).filter(|_| !context.currency.is_empty()).map(value),
     }
 }
 
-async fn line(
-    context: &PageContext,
-    row: &Row,
-    freezes: &BTreeSet<FreezeScope>,
-) -> Result<Line, Failure> {
-    let id: ClientId = row.read("client")?;
+/// The balances in a client's row, the most valuable first.
+pub(super) fn balances(context: &PageContext, row: &Row) -> Result<Vec<(Asset, Amount)>, Failure> {
     let mut balances: Vec<(Asset, Amount)> = row.read("totals")?;
     balances.sort_by_cached_key(|(asset, amount)| Reverse(context.valuation(*amount, *asset)));
-    let largest = balances.iter().take(MAX_BALANCES);
-    let withdrawals = if context.may("read-transfers") {
-        context.newest(&TRANSFERS, Filter::equals("client", id), 1).await?
-    } else {
-        Vec::new()
-    };
+    Ok(balances)
+}
+
+async fn line<'a>(context: &PageContext, row: &'a Row) -> Result<Line<'a>, Failure> {
+    let balances = balances(context, row)?;
+    let amounts = balances.iter().map(|(asset, sum)| list_amount(&context.tokens, *sum, *asset));
+    let of_client = Filter::equals("client", row.text("client"));
     Ok(Line {
-        id: id.to_string(),
-        name: name(row.text("label"), row.text("client")),
+        row,
         value: context.total(balances.iter().copied()),
-        largest_balances: largest
-            .map(|(asset, amount)| list_amount(&context.tokens, *amount, *asset))
-            .collect(),
-        further_balances: balances.len().saturating_sub(MAX_BALANCES),
-        standing: if freezes.contains(&FreezeScope::Client(id)) {
-            state_as(Tone::Stopped, "Frozen")
-        } else {
-            standing(context, row)?
-        },
-        last_withdrawal: match withdrawals.first() {
-            Some(withdrawal) => ago(withdrawal.read("requested_at")?, context.now),
-            None => plain(""),
-        },
+        balances: amounts.collect(),
+        last_withdrawal: context
+            .readable(&TRANSFERS, of_client, 1)
+            .await?
+            .pop()
+            .unwrap_or_default(),
     })
 }
 
 /// Says what compliance has decided about a client. If the policy demands no decision, all clients are active.
-pub(super) fn standing(context: &PageContext, client: &Row) -> Result<Markup, Failure> {
+pub(super) fn status(context: &PageContext, client: &Row) -> Result<Markup, Failure> {
     let review_by: Option<Timestamp> = client.read("review_by")?;
-    let needs_decision = context.application.bus().read(|state| {
-        let charter = state.charter.in_force().ok();
-        let compliance = charter.and_then(|charter| charter.policy.compliance.as_ref());
-        compliance.is_some_and(|compliance| compliance.clients.is_some())
-    });
-    Ok(match client.text("standing") {
+    let needs_decision =
+        context.policy(|policy| Some(policy.compliance.as_ref()?.clients.is_some()));
+    Ok(match client.text("status") {
         "closed" => state_as(Tone::Ended, "Closed"),
-        "" if needs_decision => state_as(Tone::Waits, "Applied"),
+        "" if needs_decision == Some(true) => state_as(Tone::Waits, "Applied"),
         _ if review_by.is_some_and(|due| due <= context.now) => {
             state_as(Tone::Held, "Review is due")
         }
@@ -157,31 +120,17 @@ pub(super) fn standing(context: &PageContext, client: &Row) -> Result<Markup, Fa
     })
 }
 
-/// An option of a `select`.
-pub(super) struct NamedOption {
-    pub(super) value: String,
-    pub(super) name: String,
-}
-
 /// The coins of the networks that have a wallet. Tokens are left out, because their first deposit opens their account.
-pub(super) fn coin_options(context: &PageContext) -> Vec<NamedOption> {
-    if !context.may("read-wallets") {
-        return Vec::new();
-    }
-    let coins: BTreeSet<Asset> = context.application.bus().read(|state| {
-        let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
-        holdings.map(|holding| holding.network.native_asset()).collect()
-    });
-    let option = |coin: Asset| NamedOption { value: coin.to_string(), name: asset_name(coin) };
-    coins.into_iter().map(option).collect()
+pub(super) fn coin_options(context: &PageContext) -> Vec<Choice> {
+    context.coins().into_iter().map(Choice::asset).collect()
 }
 
 #[derive(Template)]
 #[template(path = "new-client.html")]
 struct NewClientForm {
-    coins: Vec<NamedOption>,
+    coins: Vec<Choice>,
 }
 
 pub(super) async fn new_client(context: PageContext) -> Result<Page, Problem> {
-    Ok(context.page("New client", &NewClientForm { coins: coin_options(&context) }).narrow())
+    Ok(context.page("New client", &NewClientForm { coins: coin_options(&context) })?.narrow())
 }

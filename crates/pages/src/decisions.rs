@@ -1,4 +1,4 @@
-//! `/compliance/standings/new`: the form with which compliance officers propose a client's standing. The compliance
+//! `/compliance/client-statuses/new`: the form with which compliance officers propose a client's status. The compliance
 //! server's pages link here with what they know.
 
 use askama::Template;
@@ -22,40 +22,30 @@ struct Chosen {
 }
 
 #[derive(Template)]
-#[template(path = "new-standing.html")]
+#[template(path = "new-client-status.html")]
 struct NewStanding {
     chosen: Chosen,
-    classes: Vec<Class>,
+    classes: Vec<String>,
     /// The proposal, in JSON. `None` until everything is chosen.
     question: Option<String>,
 }
 
-struct Class {
-    name: String,
-    is_chosen: bool,
-}
-
-pub(super) async fn standing(context: PageContext) -> Result<Page, Problem> {
+pub(super) async fn status(context: PageContext) -> Result<Page, Problem> {
     let chosen: Chosen = context.query()?;
     let Chosen { client, record, class, date } = &chosen;
     let midnight = format!("{date}T00:00:00.000000Z");
-    let standing = if class.is_empty() {
+    let status = if class.is_empty() {
         json!({ "closed": { "since": midnight } })
     } else {
         json!({ "active": { "class": class, "review_by": midnight } })
     };
-    let question = json!({ "clients": [client], "standing": standing, "record": record });
+    let question = json!({ "clients": [client], "status": status, "record": record });
     let is_complete = [client, record, date].iter().all(|text| !text.is_empty());
-    let policy_classes = context.application.bus().read(|state| {
-        let policy = &state.charter.in_force().ok()?.policy;
-        Some(policy.compliance.as_ref()?.clients.as_ref()?.classes.clone())
+    let classes = context.policy(|policy| {
+        let classes = &policy.compliance.as_ref()?.clients.as_ref()?.classes;
+        Some(classes.iter().map(ToString::to_string).collect())
     });
-    let classes = policy_classes.unwrap_or_default().into_iter().map(|label| {
-        let name = label.to_string();
-        Class { is_chosen: name == *class, name }
-    });
-    let classes = classes.collect();
     let question = is_complete.then(|| question.to_string());
-    let page = NewStanding { chosen, classes, question };
-    Ok(context.page("Change a client’s standing", &page).narrow())
+    let page = NewStanding { chosen, classes: classes.unwrap_or_default(), question };
+    Ok(context.page("Change a client’s status", &page)?.narrow())
 }

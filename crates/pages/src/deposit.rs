@@ -5,17 +5,15 @@ use strongroom_api::{
     failure::Failure,
     rest::{Id, Problem},
 };
-use strongroom_domain::{Amount, Asset, DepositId, Stream};
+use strongroom_domain::{Asset, DepositId, Stream};
 use strongroom_projections::{DEPOSITS, ENTRIES, Filter, Row};
 
 use crate::{
+    cells,
     deposits::is_held,
-    escape::Markup,
-    format::{
-        Tone, confirmations, copyable_address, copyable_id, exact_time, full_amount, name, words,
-    },
+    format::{self, Tone, confirmations, words},
     frame::{Page, PageContext},
-    withdrawal::{Step, asset_and_value, owners, transaction_line},
+    withdrawal::{Step, transaction_line},
 };
 
 /// The most log entries that are shown. Only reorganisations make a deposit have more than three.
@@ -23,36 +21,19 @@ const MAX_STEPS: u32 = 50;
 
 #[derive(Template)]
 #[template(path = "deposit.html")]
-struct DepositPage {
-    id: Markup,
-    amount: Markup,
-    asset: String,
-    client: Markup,
-    /// The end of the first sentence, such as `is credited`.
-    progress: &'static str,
+struct DepositPage<'a> {
+    context: &'a PageContext,
+    row: Row,
     is_held: bool,
     waiting: String,
-    senders: Vec<Markup>,
-    address: Markup,
-    owners: Markup,
     steps: Vec<Step>,
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<DepositId>) -> Result<Page, Problem> {
-    let row = context.application.row(&context.caller, &DEPOSITS, id).await?;
-    Ok(context.page("Deposit", &read_deposit(&context, id, &row).await?))
-}
-
-async fn read_deposit(
-    context: &PageContext,
-    id: DepositId,
-    row: &Row,
-) -> Result<DepositPage, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let amount: Amount = row.read("amount")?;
-    let is_held = is_held(context, row);
-    let waiting = confirmations(row).unwrap_or_else(|| words(row.text("waiting")));
-    let mut steps = past_steps(context, id, row).await?;
+    let row = context.row(&DEPOSITS, id).await?;
+    let is_held = is_held(&context, &row);
+    let waiting = confirmations(&row).unwrap_or_else(|| words(row.text("waiting")));
+    let mut steps = past_steps(&context, id, &row).await?;
     // Steps that the log doesn't have yet come last, without a time.
     if is_held {
         steps.push(Step::new(
@@ -67,20 +48,7 @@ async fn read_deposit(
         }
         steps.push(Step::new(Tone::Waits, "Credited to the client", ""));
     }
-    let senders = row.get("senders").as_array().into_iter().flatten();
-    Ok(DepositPage {
-        id: copyable_id(row.text("deposit")),
-        amount: full_amount(&context.tokens, amount, asset),
-        asset: asset_and_value(context, amount, asset),
-        client: name(row.text("client_label"), row.text("client")),
-        progress: if is_held { "is held" } else { progress(row.text("state")) },
-        is_held,
-        waiting,
-        senders: senders.filter_map(|sender| sender.as_str().map(copyable_address)).collect(),
-        address: copyable_address(row.text("address")),
-        owners: owners(context, row),
-        steps,
-    })
+    context.page("Deposit", &DepositPage { context: &context, row, is_held, waiting, steps })
 }
 
 fn progress(state: &str) -> &'static str {
@@ -105,7 +73,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
         first = Step::new(Tone::Paid, "Seen", format!("In block {}", row.get("block_height")));
         first.detail = Some(transaction_line(asset.network(), transaction));
     }
-    let seen_at = exact_time(row.read("seen_at")?, context.now);
+    let seen_at = context.exact_time(row, "seen_at")?;
     let mut steps = vec![first.logged(seen_at, context.entry(row.position()))];
     if !context.may("read-events") {
         return Ok(steps);
@@ -120,7 +88,7 @@ async fn past_steps(context: &PageContext, id: DepositId, row: &Row) -> Result<V
             "deposit.seen-again" => (Tone::Paid, "Seen again"),
             _ => continue,
         };
-        let time = exact_time(entry.read("time")?, context.now);
+        let time = context.exact_time(entry, "time")?;
         steps.push(Step::new(tone, title, "").logged(time, context.entry(entry.position())));
     }
     Ok(steps)

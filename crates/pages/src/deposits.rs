@@ -10,10 +10,10 @@ use strongroom_domain::{
 use strongroom_projections::{DEPOSITS, Filter, Row};
 
 use crate::{
-    escape::Markup,
-    format::{Tone, ago, confirmations, list_amount, name, state, state_as, value},
+    escape::{Markup, markup},
+    format::{self, Tone, state, state_as},
     frame::{Page, PageContext},
-    list::ListFilter,
+    list::{ListFilter, Listing},
 };
 
 /// The most deposits that are counted in each state. If there are more, the page says `at least`.
@@ -40,47 +40,29 @@ const FILTERS: &[ListFilter] = &[
 
 #[derive(Template)]
 #[template(path = "deposits.html")]
-struct Deposits {
-    pending: PendingDeposits,
-    currency: String,
-    filter: Markup,
-    is_narrowed: bool,
-    lines: Vec<Line>,
-    next: Option<String>,
+struct Deposits<'a> {
+    context: &'a PageContext,
+    /// The page's head.
+    pending: Markup,
+    listing: Listing,
 }
 
 /// The deposits that clients don't have yet, whatever the filters say.
-#[derive(Default)]
+#[derive(Default, Template)]
+#[template(path = "deposits-pending.html")]
 struct PendingDeposits {
     held: usize,
     others: usize,
     /// Whether there are more than were counted.
     is_more: bool,
-    /// The value of all that were counted. `None` if a price is missing.
+    /// The value of all that were counted, with its currency. `None` if a price is missing.
     value: Option<String>,
-}
-
-struct Line {
-    id: String,
-    client: Markup,
-    amount: Markup,
-    value: String,
-    state: Markup,
-    note: String,
-    seen: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&DEPOSITS, FILTERS).await?;
-    let page = Deposits {
-        pending: pending(&context).await?,
-        currency: context.currency(),
-        filter: listing.filter,
-        is_narrowed: listing.is_narrowed,
-        lines: listing.rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?,
-        next: listing.next,
-    };
-    Ok(context.page("Deposits", &page))
+    let pending = markup(&pending(&context).await?);
+    context.page("Deposits", &Deposits { context: &context, pending, listing })
 }
 
 async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
@@ -97,7 +79,7 @@ async fn pending(context: &PageContext) -> Result<PendingDeposits, Failure> {
         }
     }
     if !amounts.is_empty() {
-        pending.value = context.total(amounts).map(value);
+        pending.value = context.total(amounts).map(|sum| context.with_currency(sum));
     }
     Ok(pending)
 }
@@ -110,7 +92,7 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     }
     let Ok(id) = row.text("deposit").parse() else { return false };
     let about = About::Deposit(id);
-    match context.application.bus().read(|state| clearance_status(state, &about, context.now)) {
+    match context.state(|state| clearance_status(state, &about, context.now)) {
         Ok(ClearanceStatus::Refused(_)) => true,
         Ok(ClearanceStatus::Waits(waits)) => {
             waits.into_iter().any(|(_, party)| party == Party::People)
@@ -119,28 +101,13 @@ pub(super) fn is_held(context: &PageContext, row: &Row) -> bool {
     }
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let amount: Amount = row.read("amount")?;
-    Ok(Line {
-        id: row.text("deposit").to_owned(),
-        client: name(row.text("client_label"), row.text("account")),
-        amount: list_amount(&context.tokens, amount, asset),
-        value: context.value(amount, asset),
-        state: if is_held(context, row) {
-            state_as(Tone::Held, "Held")
-        } else {
-            state(row.text("state"))
-        },
-        note: confirmations(row).unwrap_or_else(|| row.text("waiting").to_owned()),
-        seen: ago(row.read("seen_at")?, context.now),
-    })
+pub(super) fn deposit_state(context: &PageContext, row: &Row) -> Markup {
+    if is_held(context, row) { state_as(Tone::Held, "Held") } else { state(row.text("state")) }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{escape::markup, format::plain};
 
     #[test]
     fn the_first_line_counts_held_deposits() {
@@ -150,14 +117,7 @@ mod tests {
             (1, 3, "<h1><b>Compliance holds 1 deposit.</b> 3 others are pending.</h1>"),
             (0, 1, "<h1><b>1 deposit</b> is pending.</h1>"),
         ] {
-            let page = Deposits {
-                pending: PendingDeposits { held, others, ..PendingDeposits::default() },
-                currency: String::new(),
-                filter: plain(""),
-                is_narrowed: false,
-                lines: Vec::new(),
-                next: None,
-            };
+            let page = PendingDeposits { held, others, ..PendingDeposits::default() };
             let page = markup(&page).0;
             assert!(page.contains(answer), "{page}");
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    Address, Amount, Asset, Network, Timestamp,
+    Address, Amount, Asset, Network,
     charter::CharterInForce,
     policy::{Demand, Destination, Policy, Scope},
 };
@@ -14,11 +14,11 @@ use strongroom_projections::{DESTINATIONS, Row};
 use crate::{
     escape::Markup,
     format::{
-        Tone, ago, duration, list_amount, network_name, plain, seconds_between, short_address,
-        short_id, state_as, time,
+        self, Tone, duration, list_amount, network_name, plain, seconds_between, short_id,
+        state_as, time,
     },
     frame::{Page, PageContext},
-    list::ListFilter,
+    list::{ListFilter, Listing},
     policy::{charter, is_based_on, undecided_changes},
     policy_change::destination_form,
     policy_text::name_of,
@@ -32,33 +32,27 @@ const FILTERS: &[ListFilter] = &[
 
 #[derive(Template)]
 #[template(path = "destinations.html")]
-struct DestinationsPage {
+struct DestinationsPage<'a> {
+    context: &'a PageContext,
+    listing: &'a Listing,
     /// How many addresses the policy lists. `None` if the person may not read it.
     listed: Option<usize>,
-    is_single: bool,
     /// The networks on which any address can be paid.
     open_networks: String,
     is_change_waiting: bool,
-    filter: Markup,
-    is_narrowed: bool,
-    lines: Vec<DestinationLine>,
-    next: Option<String>,
+    lines: Vec<DestinationLine<'a>>,
     form: Option<Markup>,
 }
 
-struct DestinationLine {
-    name: String,
+struct DestinationLine<'a> {
+    row: &'a Row,
     network: Network,
-    network_name: String,
     address: Address,
-    short_address: Markup,
-    is_listed: bool,
     clients: String,
     state: Markup,
     /// `None` unless it still cools off.
     usable_from: Option<Markup>,
     paid: Vec<Markup>,
-    added: Option<Markup>,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -73,47 +67,37 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let changes = undecided_changes(&context).await?;
     let lines = listing.rows.iter().map(|row| line(&context, charter.as_ref(), row));
     let page = DestinationsPage {
+        context: &context,
+        listing: &listing,
         listed: policy.is_some().then_some(named.len()),
-        is_single: named.len() == 1,
         open_networks: open_networks.join(", "),
         is_change_waiting: policy
             .is_some_and(|policy| changes.iter().any(|row| is_based_on(row, policy))),
         lines: lines.collect::<Result<_, _>>()?,
-        filter: listing.filter,
-        is_narrowed: listing.is_narrowed,
-        next: listing.next,
         form: policy
             .filter(|_| context.may("propose-policy-change"))
             .map(|policy| destination_form(policy, "", None)),
     };
-    Ok(context.page("Destinations", &page))
+    context.page("Destinations", &page)
 }
 
-fn line(
+fn line<'a>(
     context: &PageContext,
     charter: Option<&CharterInForce>,
-    row: &Row,
-) -> Result<DestinationLine, Failure> {
-    let network: Network = row.read("network")?;
-    let address: Address = row.read("address")?;
+    row: &'a Row,
+) -> Result<DestinationLine<'a>, Failure> {
     let paid: BTreeMap<Asset, Amount> = row.read("paid")?;
     let paid = paid.into_iter().map(|(asset, sum)| list_amount(&context.tokens, sum, asset));
-    let added_at: Option<Timestamp> = row.read("added_at")?;
-    let is_listed: bool = row.read("listed")?;
     let mut line = DestinationLine {
-        name: row.get("label").as_str().unwrap_or("No name").to_owned(),
-        network,
-        network_name: network_name(network),
-        short_address: short_address(address.as_str()),
-        address,
-        is_listed,
+        row,
+        network: row.read("network")?,
+        address: row.read("address")?,
         clients: String::new(),
         state: state_as(Tone::Ended, "Not listed"),
         usable_from: None,
         paid: paid.collect(),
-        added: added_at.map(|added_at| ago(added_at, context.now)),
     };
-    if is_listed {
+    if row.get("listed") == true {
         line.state = plain("Listed");
         if let Some(charter) = charter {
             add_rules(context, charter, &mut line);
@@ -123,7 +107,7 @@ fn line(
 }
 
 /// Adds what the policy's rules say about a listed destination.
-fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut DestinationLine) {
+fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut DestinationLine<'_>) {
     let policy = &charter.policy;
     let Some(destination) = policy.listed(line.network, &line.address) else { return };
     let dates = charter.destinations_since.get(&line.network);

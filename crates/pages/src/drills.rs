@@ -1,42 +1,33 @@
 //! `/security/drills`: the backups of key shares, and when officers last tested them.
 
 use askama::Template;
-use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::Timestamp;
 use strongroom_projections::{KEYS, Row};
 
 use crate::{
     escape::Markup,
-    format::{Tone, copyable_id, state_as, time},
+    format::{Tone, copyable_id, state_as},
     frame::{Page, PageContext},
+    list::Listing,
     security::{name_of_signer, signers},
 };
 
 #[derive(Template)]
 #[template(path = "drills.html")]
-struct Drills {
+struct Drills<'a> {
+    context: &'a PageContext,
+    listing: Listing,
     overdue: usize,
     missing: usize,
-    filter: Markup,
     shares: Vec<Share>,
-    next: Option<String>,
 }
 
 /// A signer's share of a key.
 struct Share {
     key: Markup,
     signer: String,
-    state: Markup,
-    /// `None`: there is no backup.
-    backup: Option<Backup>,
-}
-
-struct Backup {
-    tested: Markup,
-    due: Markup,
-    officers: usize,
-    threshold: u64,
+    /// The row of `KEY_BACKUPS`. `None` if the share has no backup.
+    backup: Option<Row>,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -44,49 +35,30 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let signers = signers(&context).await?;
     let mut shares = Vec::new();
     for key in &listing.rows {
-        shares.extend(backed_up(&context, key, &signers)?);
-        shares.extend(not_backed_up(key, &signers));
+        let share = |signer: &str, backup| Share {
+            key: copyable_id(key.text("key")),
+            signer: name_of_signer(signer, &signers),
+            backup,
+        };
+        for backup in key.rows("backups").iter().filter(|backup| backup.get("in_use") == true) {
+            shares.push(share(backup.text("signer"), Some(backup.clone())));
+        }
+        shares.extend(key.texts("not_backed_up").into_iter().map(|signer| share(signer, None)));
     }
     let (overdue, missing) = context.application.backup_counts();
-    let page = Drills { overdue, missing, filter: listing.filter, shares, next: listing.next };
-    Ok(context.page("Recovery drills", &page))
+    let page = Drills { context: &context, listing, overdue, missing, shares };
+    context.page("Recovery drills", &page)
 }
 
-fn share(key: &Row, signer: &str, signers: &[Row], state: Markup) -> Share {
-    Share {
-        key: copyable_id(key.text("key")),
-        signer: name_of_signer(signer, signers),
-        state,
-        backup: None,
+fn backup_state(backup: Option<&Row>) -> Markup {
+    match backup {
+        None => state_as(Tone::Held, "No backup"),
+        Some(backup) if backup.get("drill_overdue") == true => state_as(Tone::Held, "Test overdue"),
+        Some(_) => state_as(Tone::Paid, "Tested"),
     }
 }
 
-fn backed_up(context: &PageContext, key: &Row, signers: &[Row]) -> Result<Vec<Share>, Failure> {
-    let backups = key.get("backups").as_array().into_iter().flatten();
-    let backups = backups.filter_map(|backup| backup.as_object().cloned().map(Row));
-    let in_use = backups.filter(|backup| backup.get("in_use") == true);
-    let shares = in_use.map(|backup| {
-        let last_drill: Option<Timestamp> = backup.read("drilled_at")?;
-        let tested_at = last_drill.map_or_else(|| backup.read("taken_at"), Ok)?;
-        let state = if backup.get("drill_overdue") == true {
-            state_as(Tone::Held, "Test overdue")
-        } else {
-            state_as(Tone::Paid, "Tested")
-        };
-        let backup_line = Backup {
-            tested: time(tested_at, context.now),
-            due: time(backup.read("drill_due_at")?, context.now),
-            officers: backup.get("officers").as_array().map_or(0, Vec::len),
-            threshold: backup.read("threshold")?,
-        };
-        let share = share(key, backup.text("signer"), signers, state);
-        Ok::<_, Failure>(Share { backup: Some(backup_line), ..share })
-    });
-    shares.collect()
-}
-
-fn not_backed_up(key: &Row, signers: &[Row]) -> Vec<Share> {
-    let missing = key.get("not_backed_up").as_array().into_iter().flatten();
-    let missing = missing.filter_map(Value::as_str);
-    missing.map(|signer| share(key, signer, signers, state_as(Tone::Held, "No backup"))).collect()
+/// Making a backup counts as its first test.
+fn last_test(context: &PageContext, backup: &Row) -> Result<Markup, Failure> {
+    context.time(backup, if backup.get("drilled_at").is_null() { "taken_at" } else { "drilled_at" })
 }

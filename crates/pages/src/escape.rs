@@ -4,7 +4,7 @@ use std::fmt::{self, Write};
 
 use askama::{
     Template,
-    filters::{Escaper, Safe},
+    filters::{Escaper, Safe, escape},
 };
 use strongroom_domain::policy::is_hidden;
 
@@ -30,9 +30,13 @@ impl Escaper for PageText {
 /// HTML from a template. Other templates don't escape it again.
 pub type Markup = Safe<String>;
 
+/// Renders a part of a page. If that fails, as at a damaged cell, the page says so in its place. An empty part would
+/// look as if there were nothing to show, such as no difference between two policies.
 pub(super) fn markup(template: &impl Template) -> Markup {
-    // Writing to a String doesn't fail.
-    Safe(template.render().unwrap_or_default())
+    Safe(template.render().unwrap_or_else(|error| {
+        let Ok(reason) = escape(error, PageText);
+        format!("<span class=\"state stopped\" role=\"alert\">This can’t be shown: {reason}</span>")
+    }))
 }
 
 #[cfg(test)]
@@ -50,6 +54,18 @@ mod tests {
         let text = "</pre><script src=\"//x\">'&\u{202e}\u{7}\u{61c}\u{feff}";
         let escaped = "&lt;/pre&gt;&lt;script src=&quot;//x&quot;&gt;&#39;&amp;\u{fffd}\u{fffd}\u{fffd}\u{fffd}";
         assert_eq!(markup(&Shown { text }).0, format!("<p title=\"{escaped}\">{escaped}"));
+    }
+
+    #[derive(Template)]
+    #[template(ext = "html", source = "<p>{{ cell.clone()? }}")]
+    struct ShownCell {
+        cell: Result<u8, String>,
+    }
+
+    #[test]
+    fn a_part_that_fails_says_why() {
+        let shown = markup(&ShownCell { cell: Err("<damaged>".to_owned()) }).0;
+        assert!(shown.contains("can’t be shown") && shown.contains("&lt;damaged&gt;"), "{shown}");
     }
 
     #[test]

@@ -1,10 +1,14 @@
 //! How pages write amounts, assets, addresses, ids, log entries, states and times. `docs/develop/add-a-page.md` says
 //! when to use which.
 
-use askama::Template;
+use std::fmt::Display;
+
+use askama::{Template, filters::Safe};
 use qrcode::{Color, QrCode};
 use strongroom_api::rest::encoded;
-use strongroom_domain::{Amount, Asset, Network, PersonId, Timestamp, Tokens};
+use strongroom_domain::{
+    Amount, Asset, Network, PersonId, Timestamp, Tokens, policy::format_amount,
+};
 use strongroom_projections::Row;
 
 use crate::escape::{Markup, markup};
@@ -34,18 +38,12 @@ impl ExactAmount {
             let unit = format!("base units of {asset}");
             return Self { number: amount.to_string(), unit, decimals: 0 };
         };
-        let padded = amount.with_decimals(decimals);
-        let number = if decimals == 0 {
-            padded.as_str()
-        } else {
-            padded.trim_end_matches('0').trim_end_matches('.')
-        };
         let symbol = asset.symbol();
         let unit = match asset.item() {
             Some(item) => format!("{symbol} #{item}"),
             None => symbol,
         };
-        Self { number: number.to_owned(), unit, decimals }
+        Self { number: format_amount(amount, decimals), unit, decimals }
     }
 
     /// Rounds down to the decimals that lists show. Only nothing is shown as 0.
@@ -89,8 +87,13 @@ pub fn list_amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
 
 /// An exact amount, for details and sentences: `3,479.44375177887803906 ETH`.
 pub fn full_amount(tokens: &Tokens, amount: Amount, asset: Asset) -> Markup {
+    plain(&amount_text(tokens, amount, asset))
+}
+
+/// [`full_amount`] as a text that isn't escaped yet.
+pub(super) fn amount_text(tokens: &Tokens, amount: Amount, asset: Asset) -> String {
     let exact = ExactAmount::new(tokens, amount, asset);
-    plain(&format!("{} {}", with_commas(&exact.number), exact.unit))
+    format!("{} {}", with_commas(&exact.number), exact.unit)
 }
 
 /// A value in hundredths of the reference currency, as whole units and rounded down: `28,864`.
@@ -101,8 +104,13 @@ pub fn value(hundredths: Amount) -> String {
     }
 }
 
+/// A [`value`] for a column whose title is the currency, or `no price`.
+pub(super) fn value_or_none(hundredths: Option<Amount>) -> String {
+    hundredths.map_or_else(|| "no price".to_owned(), value)
+}
+
 /// `482,640`.
-pub fn count(number: u64) -> Markup {
+pub fn count(number: impl Display) -> Markup {
     plain(&with_commas(&number.to_string()))
 }
 
@@ -144,16 +152,11 @@ pub fn explorer_link(network: Network, transaction: &str) -> Markup {
 #[derive(Template)]
 #[template(
     ext = "html",
-    source = r#"{% for four in fours %}<span{% if four.differs %} class="differs"{% endif %}>{{ four.text }}</span>{% endfor %}"#
+    source = r#"{% for (text, differs) in fours %}<span{% if differs %} class="differs"{% endif %}>{{ text }}</span>{% endfor %}"#
 )]
 struct AddressGroups {
-    fours: Vec<AddressGroup>,
-}
-
-struct AddressGroup {
-    text: String,
-    /// The address that it is compared with has something else there.
-    differs: bool,
+    /// Each group's text, and whether the address that it is compared with has something else there.
+    fours: Vec<(String, bool)>,
 }
 
 /// The whole address in groups of four, without a button. Its element needs the class `address`.
@@ -166,10 +169,8 @@ pub fn compared_address(address: &str, other: &str) -> Markup {
     let characters: Vec<char> = address.chars().collect();
     let others: Vec<char> = other.chars().collect();
     let mut others = others.chunks(4);
-    let fours = characters.chunks(4).map(|four| AddressGroup {
-        text: four.iter().collect(),
-        differs: others.next() != Some(four),
-    });
+    let fours =
+        characters.chunks(4).map(|four| (four.iter().collect(), others.next() != Some(four)));
     markup(&AddressGroups { fours: fours.collect() })
 }
 
@@ -249,19 +250,13 @@ pub fn short_id(id: &str) -> String {
     characters.iter().skip(characters.len().saturating_sub(8)).collect()
 }
 
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = r#"{% if label.is_empty() %}<span class="id">…{{ id }}</span>{% else %}{{ label }}{% endif %}"#
-)]
-struct Name<'a> {
-    label: &'a str,
-    id: String,
-}
-
 /// What people call something, or the end of its id.
 pub fn name(label: &str, id: &str) -> Markup {
-    markup(&Name { label, id: short_id(id) })
+    if label.is_empty() {
+        markup(&Cut { text: format!("…{}", short_id(id)) })
+    } else {
+        plain(label)
+    }
 }
 
 /// `you`, `the server`, or the end of the person's id.
@@ -291,7 +286,7 @@ pub fn entry(position: u64, cosigned: u64) -> Markup {
     markup(&EntryLink { position, is_cosigned: position <= cosigned, number: count(position) })
 }
 
-// ---- States, notices and figures ----
+// ---- States ----
 
 /// The shape and colour of a state, a notice or a step.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -343,7 +338,7 @@ pub fn state(name: &str) -> Markup {
         "confirmed" | "credited" | "fulfilled" | "lifted" | "clear" | "sealed" => Tone::Paid,
         "approved" | "signing" | "signed" | "broadcast" | "confirming" | "checking"
         | "committed" => Tone::Going,
-        "failed" | "burnt" | "reorganised" | "unreachable" => Tone::Held,
+        "failed" | "voided" | "reorganised" | "unreachable" => Tone::Held,
         "refuse" | "refused" | "rejected" | "stopped" | "vetoed" | "in-force" | "quarantined"
         | "compromised" => Tone::Stopped,
         "cancelled" | "expired" | "abandoned" | "aborted" | "retired" | "returned"
@@ -351,48 +346,6 @@ pub fn state(name: &str) -> Markup {
         _ => Tone::Waits,
     };
     state_as(tone, &words(name))
-}
-
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = r#"<div class="notice {{ class }}"><p><b>{{ lead }}</b> {{ rest }}</p></div>"#
-)]
-struct NoticeBox<'a> {
-    class: &'static str,
-    lead: &'a str,
-    rest: &'a str,
-}
-
-/// A box with a bold sentence and further ones. A template writes a notice with links or a button itself.
-pub fn notice(tone: Tone, lead: &str, rest: &str) -> Markup {
-    markup(&NoticeBox { class: tone.class(), lead, rest })
-}
-
-/// One of the numbers that lead a page.
-pub struct Figure {
-    pub title: String,
-    /// `None` if the number is normal.
-    pub tone: Option<Tone>,
-    pub number: String,
-    /// Such as `USD`. It may be empty.
-    pub unit: String,
-    /// The small line below the number.
-    pub note: Markup,
-}
-
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = r#"<dl class="figures">{% for figure in figures %}<div><dt{% if let Some(tone) = figure.tone %} class="state {{ tone.class() }}"{% endif %}>{{ figure.title }}</dt><dd>{{ figure.number }} <small>{{ figure.unit }}</small></dd><dd>{{ figure.note }}</dd></div>{% endfor %}</dl>"#
-)]
-struct FigureRow<'a> {
-    figures: &'a [Figure],
-}
-
-/// Up to four numbers, the most important first.
-pub fn figures(figures: &[Figure]) -> Markup {
-    markup(&FigureRow { figures })
 }
 
 // ---- Words ----
@@ -419,13 +372,20 @@ pub fn link(url: &str, text: &str) -> Markup {
     markup(&TextLink { url, text })
 }
 
+/// Puts pieces behind each other.
+pub(super) fn joined(pieces: &[Markup]) -> Markup {
+    Safe(pieces.iter().map(|piece| piece.0.as_str()).collect())
+}
+
 /// `awaiting-approval` becomes `Awaiting approval`.
 pub fn words(name: &str) -> String {
-    let mut words = name.replace(['-', '_'], " ");
-    if let Some(first) = words.get_mut(0..1) {
-        first.make_ascii_uppercase();
-    }
-    words
+    capitalised(&name.replace(['-', '_'], " "))
+}
+
+pub(super) fn capitalised(text: &str) -> String {
+    let mut characters = text.chars();
+    let first = characters.next().into_iter().flat_map(char::to_uppercase);
+    first.chain(characters).collect()
 }
 
 /// How much of `whole` is used, in thousandths. At most 1000.
@@ -439,18 +399,17 @@ pub fn thousandths(used: Amount, whole: Amount) -> u128 {
     }
 }
 
-/// A part of a drawing's width, such as `21.32%`.
-pub fn percent(part: u64, whole: u64) -> String {
-    let share = part.saturating_mul(10_000).checked_div(whole).unwrap_or_default();
-    format!("{}.{:02}%", share.div_euclid(100), share.rem_euclid(100))
-}
-
 /// `2 of 6 confirmations, about 40 min left`, while a transfer's or a deposit's row waits for more blocks.
 pub fn confirmations(row: &Row) -> Option<String> {
     let count = |column| row.get(column).as_u64();
     let (so_far, needed) = count("confirmations_so_far").zip(count("confirmations_needed"))?;
     let left = count("final_in_s").map(|seconds| format!(", about {} left", duration(seconds)));
     Some(format!("{} of {needed} confirmations{}", so_far.min(needed), left.unwrap_or_default()))
+}
+
+/// The confirmations of a transfer or a deposit so far, or else what it waits for.
+pub(super) fn progress_note(row: &Row) -> String {
+    confirmations(row).unwrap_or_else(|| row.text("waiting").to_owned())
 }
 
 // ---- Times ----

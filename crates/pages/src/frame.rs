@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use askama::Template;
+use askama::{Template, filters::Safe};
 use axum::{
     body::to_bytes,
     extract::{self, FromRequestParts, MatchedPath, Query, Request},
@@ -19,7 +19,9 @@ use strongroom_api::{
     names::Names,
     rest::{Problem, ServerAddress, Shared},
 };
-use strongroom_domain::{PersonId, State, Timestamp, Tokens, charter::Role};
+use strongroom_domain::{
+    PersonId, State, Timestamp, Tokens, charter::Role, labels::Labelled, policy::Policy,
+};
 use strongroom_projections::{CLIENTS, Row, WALLETS};
 
 use crate::{
@@ -35,6 +37,8 @@ pub(super) struct PageContext {
     pub(super) caller: Caller,
     pub(super) now: Timestamp,
     pub(super) tokens: Tokens,
+    /// The reference currency, such as `USD`. Empty if the policy names no source of prices: then pages show no values.
+    pub(super) currency: String,
     /// Witnesses have cosigned the log up to this entry.
     pub(super) cosigned: u64,
     /// Why the reports lack the log's newest entries, if they do. Then only what the server has in memory can be
@@ -80,6 +84,7 @@ impl FromRequestParts<Shared> for PageContext {
             freezable_wallets: Vec::new(),
             now: clock::now(),
             tokens: application.bus().read(State::tokens),
+            currency: String::new(),
             cosigned: application.checkpoint().map_or(0, |newest| newest.head.size),
             uri: parts.uri.clone(),
             address: shared.address.clone(),
@@ -90,8 +95,10 @@ impl FromRequestParts<Shared> for PageContext {
             caller,
             proposals,
         };
+        let currency = context.policy(|policy| Some(policy.prices.as_ref()?.currency.to_string()));
+        context.currency = currency.unwrap_or_default().to_uppercase();
         // Freezing must work without the reports, too. Then the dialog takes ids.
-        if context.caller.roles.contains(&Role::Officer) && context.behind.is_none() {
+        if context.is_officer() && context.behind.is_none() {
             context.freezable_clients = context.named(&CLIENTS).await.unwrap_or_default();
             context.freezable_wallets = context.named(&WALLETS).await.unwrap_or_default();
         }
@@ -121,6 +128,24 @@ impl PageContext {
         matches!(allowed, Ok(()) | Err(Failure::StepUpNeeded))
     }
 
+    pub(super) fn is_officer(&self) -> bool {
+        self.caller.roles.contains(&Role::Officer)
+    }
+
+    /// Reads the state in memory, which is never behind the log. It doesn't check what the person may read.
+    pub(super) fn state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        self.application.bus().read(read)
+    }
+
+    /// Reads from the policy in force.
+    pub(super) fn policy<T>(&self, read: impl FnOnce(&Policy) -> Option<T>) -> Option<T> {
+        self.state(|state| read(&state.charter.in_force().ok()?.policy))
+    }
+
+    pub(super) fn label(&self, labelled: Labelled) -> Option<String> {
+        self.state(|state| state.labels.of(labelled).map(ToString::to_string))
+    }
+
     /// Reads the parameters of the URL.
     pub(super) fn query<T: DeserializeOwned>(&self) -> Result<T, Failure> {
         let query = Query::try_from_uri(&self.uri);
@@ -142,35 +167,35 @@ impl PageContext {
         entry(position, self.cosigned)
     }
 
-    /// Puts a template into the frame.
-    pub(super) fn page(&self, title: impl Into<String>, main: &impl Template) -> Page {
+    /// Puts a template into the frame. It fails only if the template shows a damaged cell.
+    pub(super) fn page(
+        &self,
+        title: impl Into<String>,
+        main: &impl Template,
+    ) -> Result<Page, Problem> {
+        let main = Safe(main.render().map_err(|error| Failure::Corrupt(error.to_string()))?);
         let alarms = if self.may("read-alarms") { self.application.alarms().len() } else { 0 };
         let head = self.application.log_head().position;
-        let as_of = AsOf { time: exact_time(self.now, self.now), entry: self.entry(head), head };
         // The numbers of things that wait for the person, and for anybody.
         let counts = [("/approvals", self.to_answer.len()), ("/security", alarms)];
-        let freeze = self.caller.roles.contains(&Role::Officer).then(|| FreezeDialog {
-            clients: datalist("freezable-clients", &self.freezable_clients),
-            wallets: datalist("freezable-wallets", &self.freezable_wallets),
-        });
+        let freeze =
+            FreezeDialog { clients: &self.freezable_clients, wallets: &self.freezable_wallets };
         let navigation = Navigation {
             sections: sections(&self.path, &counts, &self.address),
             has_search: self.address.serves("Custody"),
             person: self.name(&self.me()),
-            freeze: freeze.as_ref().map(markup),
-            as_of: Some(markup(&as_of)),
+            freeze: self.is_officer().then(|| markup(&freeze)),
+            as_of: Some(AsOf {
+                time: exact_time(self.now, self.now),
+                entry: self.entry(head),
+                head,
+            }),
             behind: self.behind.clone(),
         };
-        let title = title.into();
-        Page { title, navigation: Some(navigation), is_narrow: false, main: markup(main) }
+        Ok(Page { title: title.into(), navigation: Some(navigation), is_narrow: false, main })
     }
 }
 
-#[derive(Template)]
-#[template(
-    ext = "html",
-    source = r#"{{ time }} UTC, log entry {{ entry }} <span role="status" data-entry="{{ head }}"></span>"#
-)]
 struct AsOf {
     time: Markup,
     entry: Markup,
@@ -190,9 +215,9 @@ pub struct Page {
 
 #[derive(Template)]
 #[template(path = "freeze-dialog.html")]
-struct FreezeDialog {
-    clients: Markup,
-    wallets: Markup,
+struct FreezeDialog<'a> {
+    clients: &'a [Named],
+    wallets: &'a [Named],
 }
 
 #[derive(Default)]
@@ -203,7 +228,7 @@ struct Navigation {
     person: String,
     /// The dialog with which officers freeze.
     freeze: Option<Markup>,
-    as_of: Option<Markup>,
+    as_of: Option<AsOf>,
     behind: Option<String>,
 }
 
@@ -346,16 +371,13 @@ pub async fn finish_pages(
 
 /// Adds security headers to a page, or shows an error as one. Without an address it is the compliance server's.
 pub async fn finish_response(
-    response: Response,
+    mut response: Response,
     uri: &Uri,
     address: Option<&ServerAddress>,
 ) -> Response {
-    let mut response = if response.status().is_client_error() || response.status().is_server_error()
-    {
-        error_page(response, uri, address).await
-    } else {
-        response
-    };
+    if response.status().is_client_error() || response.status().is_server_error() {
+        response = error_page(response, uri, address).await;
+    }
     let headers = response.headers_mut();
     for (name, value) in [
         (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),

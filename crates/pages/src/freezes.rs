@@ -1,16 +1,13 @@
 //! The freezes and quarantines that `/security` shows, and how a quorum lifts them.
 
-use std::collections::BTreeSet;
-
 use serde_json::{Value, json};
 use strongroom_api::failure::Failure;
-use strongroom_domain::{freeze::FreezeScope, labels::Labelled};
+use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::Labelled};
 use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
-    approvals::agreed,
     escape::Markup,
-    format::{ago, link, plain, short_id, words},
+    format::{link, plain, short_id, words},
     frame::PageContext,
     security::{readable_rows, signer_name},
 };
@@ -19,33 +16,17 @@ use crate::{
 pub(super) struct Stopped {
     pub(super) name: Markup,
     pub(super) reason: String,
-    /// Who stopped it. Empty if the report doesn't say.
+    /// The id of the person who stopped it. Empty if the report doesn't say.
     pub(super) person: String,
     pub(super) since: Markup,
-    pub(super) release: Release,
-}
-
-/// The proposal that ends a freeze or a quarantine.
-pub(super) struct Release {
+    /// The kind of the proposal that ends it, and what the log has for such a proposal.
     pub(super) kind: &'static str,
-    /// The proposal's content, in JSON.
-    pub(super) question: String,
-    /// A link to the open proposal, which says how many have agreed.
-    pub(super) proposal: Option<Markup>,
-    pub(super) can_propose: bool,
+    pub(super) question: Value,
 }
 
-impl Release {
-    /// `question` is what the log has for a proposal of this kind.
-    fn new(context: &PageContext, kind: &'static str, question: &Value) -> Self {
-        let mut proposals = context.proposals.iter();
-        let open_row = proposals.find(|row| row.get("subject").get(kind) == Some(question));
-        let proposal = open_row.map(|row| {
-            let url = format!("/approvals/{}", row.text("proposal"));
-            link(&url, &format!("Lift it: {}", agreed(row)))
-        });
-        let can_propose = context.may(&format!("propose-{kind}"));
-        Self { kind, question: question.to_string(), proposal, can_propose }
+impl Stopped {
+    pub(super) fn can_propose(&self, context: &PageContext) -> bool {
+        context.may(&format!("propose-{}", self.kind))
     }
 }
 
@@ -56,22 +37,111 @@ pub(super) async fn stopped(
     signers: &[Row],
 ) -> Result<Vec<Stopped>, Failure> {
     let keys = readable_rows(context, &KEYS, Filter::equals("state", "quarantined")).await?;
-    let quarantined = signers.iter().filter(|row| !row.get("quarantined_by").is_null());
-    freezes
-        .iter()
-        .map(|row| freeze(context, row))
-        .chain(quarantined.map(|row| signer(context, row)))
-        .chain(keys.iter().map(|row| key(context, row)))
-        .collect()
+    let mut stopped = Vec::new();
+    for row in freezes {
+        let name = frozen_name(context, row);
+        stopped.push(Stopped {
+            name: match row.read::<FreezeScope>("scope")? {
+                FreezeScope::Client(id) => link(&format!("/clients/{id}"), &name),
+                FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
+                FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
+            },
+            reason: row.text("reason").to_owned(),
+            person: row.text("set_by").to_owned(),
+            since: context.ago(row, "set_at")?,
+            kind: "unfreeze",
+            question: json!({ "freeze": row.get("freeze") }),
+        });
+    }
+    for row in signers.iter().filter(|row| !row.get("quarantined_by").is_null()) {
+        stopped.push(Stopped {
+            name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
+            reason: row.text("quarantined_reason").to_owned(),
+            person: row.text("quarantined_by").to_owned(),
+            since: context.ago(row, "changed_at")?,
+            kind: "release-signer",
+            question: json!({ "signer": row.get("signer") }),
+        });
+    }
+    for row in &keys {
+        stopped.push(Stopped {
+            name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
+            reason: row.text("reason").to_owned(),
+            person: String::new(),
+            since: context.ago(row, "changed_at")?,
+            kind: "release-key",
+            question: json!({ "key": row.get("key") }),
+        });
+    }
+    Ok(stopped)
 }
 
-/// Reads what is frozen from memory, so that a report which lags can't hide it. Empty if the person may not read freezes.
-pub(super) fn frozen_scopes(context: &PageContext) -> BTreeSet<FreezeScope> {
-    if !context.may("read-freezes") {
-        return BTreeSet::new();
+/// Finds the open proposal of this kind that asks exactly this.
+pub(super) fn open_proposal<'a>(
+    context: &'a PageContext,
+    kind: &str,
+    question: &Value,
+) -> Option<&'a Row> {
+    context.proposals.iter().find(|row| row.get("subject").get(kind) == Some(question))
+}
+
+/// A freeze in force.
+pub(super) struct FreezeNotice {
+    pub(super) id: FreezeId,
+    pub(super) scope: FreezeScope,
+    pub(super) person: String,
+    pub(super) reason: String,
+}
+
+impl FreezeNotice {
+    pub(super) const fn lead(&self) -> &'static str {
+        match self.scope {
+            FreezeScope::Client(_) => "The client is frozen.",
+            FreezeScope::Wallet(_) => "The wallet is frozen.",
+            FreezeScope::Destination { .. } => "The destination is frozen.",
+            FreezeScope::Everything => "Everything is frozen.",
+        }
     }
-    let bus = context.application.bus();
-    bus.read(|state| state.freezes.standing().map(|(_, frozen)| frozen.scope.clone()).collect())
+
+    pub(super) fn covers_everything(&self) -> bool {
+        self.scope == FreezeScope::Everything
+    }
+
+    /// The open proposal to lift it.
+    pub(super) fn proposal<'a>(&self, context: &'a PageContext) -> Option<&'a Row> {
+        open_proposal(context, "unfreeze", &json!({ "freeze": self.id }))
+    }
+}
+
+impl PageContext {
+    /// Reads the freezes of these scopes from memory, so that a report which lags can't hide one. Empty if the person
+    /// may not read freezes.
+    pub(super) fn freezes(&self, scopes: &[FreezeScope]) -> Vec<FreezeNotice> {
+        if !self.may("read-freezes") {
+            return Vec::new();
+        }
+        self.state(|state| {
+            let covering =
+                state.freezes.standing().filter(|(_, frozen)| scopes.contains(&frozen.scope));
+            let notices = covering.map(|(id, frozen)| FreezeNotice {
+                id,
+                scope: frozen.scope.clone(),
+                person: self.person(&frozen.person.to_string()),
+                reason: frozen.reason.clone(),
+            });
+            notices.collect()
+        })
+    }
+
+    /// Whether the row's client has a freeze of its own.
+    pub(super) fn is_client_frozen(&self, row: &Row) -> bool {
+        row.read("client").is_ok_and(|id| !self.freezes(&[FreezeScope::Client(id)]).is_empty())
+    }
+
+    /// Whether the row's wallet has a freeze of its own.
+    pub(super) fn is_wallet_frozen(&self, row: &Row) -> bool {
+        row.read("wallet").is_ok_and(|id| !self.freezes(&[FreezeScope::Wallet(id)]).is_empty())
+    }
 }
 
 /// The label of the client or wallet that a freeze covers, or the report's words.
@@ -82,42 +152,6 @@ pub(super) fn frozen_name(context: &PageContext, row: &Row) -> String {
         Ok(FreezeScope::Everything) => return "All withdrawals".to_owned(),
         Ok(FreezeScope::Destination { .. }) | Err(_) => return row.text("covers").to_owned(),
     };
-    let bus = context.application.bus();
-    let label = bus.read(|state| state.labels.of(labelled).map(ToString::to_string));
+    let label = context.label(labelled);
     label.unwrap_or_else(|| format!("{} …{}", words(labelled.kind()), short_id(row.text("covers"))))
-}
-
-fn freeze(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    let name = frozen_name(context, row);
-    Ok(Stopped {
-        name: match row.read::<FreezeScope>("scope")? {
-            FreezeScope::Client(id) => link(&format!("/clients/{id}"), &name),
-            FreezeScope::Wallet(id) => link(&format!("/wallets/{id}"), &name),
-            FreezeScope::Destination { .. } | FreezeScope::Everything => plain(&name),
-        },
-        reason: row.text("reason").to_owned(),
-        person: context.person(row.text("set_by")),
-        since: ago(row.read("set_at")?, context.now),
-        release: Release::new(context, "unfreeze", &json!({ "freeze": row.get("freeze") })),
-    })
-}
-
-fn signer(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    Ok(Stopped {
-        name: plain(&format!("{}, in quarantine", signer_name(row, "label"))),
-        reason: row.text("quarantined_reason").to_owned(),
-        person: context.person(row.text("quarantined_by")),
-        since: ago(row.read("changed_at")?, context.now),
-        release: Release::new(context, "release-signer", &json!({ "signer": row.get("signer") })),
-    })
-}
-
-fn key(context: &PageContext, row: &Row) -> Result<Stopped, Failure> {
-    Ok(Stopped {
-        name: plain(&format!("Key …{}, in quarantine", short_id(row.text("key")))),
-        reason: row.text("reason").to_owned(),
-        person: String::new(),
-        since: ago(row.read("changed_at")?, context.now),
-        release: Release::new(context, "release-key", &json!({ "key": row.get("key") })),
-    })
 }

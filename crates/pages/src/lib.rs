@@ -14,11 +14,13 @@
 //! - [`frame`]: what all pages share, and how an error becomes a page.
 //! - [`escape`]: why no label can become markup.
 //! - [`format`](mod@format): amounts, times and ids for people.
-//! - [`list`]: the filters of lists.
+//! - `cells.rs`: how a template shows a report's row.
+//! - `list.rs`: the filters of lists.
 
 mod address;
 mod approvals;
 pub mod assets;
+mod cells;
 mod chart;
 mod clearances;
 mod client;
@@ -37,7 +39,7 @@ pub mod format;
 pub mod frame;
 mod freezes;
 mod limits;
-pub mod list;
+mod list;
 mod log;
 mod new_wallet;
 mod new_withdrawal;
@@ -123,7 +125,7 @@ static PAGES: &[PageRoute] = &[
     page("Compliance", "Controls", "/compliance", || get(compliance::page)),
     page("Compliance", "Controls", "/compliance/controls/{id}", || get(compliance::control)),
     page("Compliance", "Clearances", "/compliance/clearances", || get(clearances::page)),
-    page("Compliance", "Clearances", "/compliance/standings/new", || get(decisions::standing)),
+    page("Compliance", "Clearances", "/compliance/client-statuses/new", || get(decisions::status)),
     page("Compliance", "Observers", "/compliance/observers", || get(observers::page)),
     page("Compliance", "Proof of reserves", "/compliance/reserves", || get(reserves::page)),
     page("Compliance", "Reports", "/compliance/reports", || get(exports::page)),

@@ -65,7 +65,7 @@ impl Line {
         let damaged =
             |_| Failure::Corrupt(format!("the use of the limit {} is damaged", limit.rule));
         let used: Amount = limit.used.parse().map_err(damaged)?;
-        let most: Amount = limit.most.parse().map_err(damaged)?;
+        let most: Amount = limit.max.parse().map_err(damaged)?;
         let shown = |amount| quantity(tokens, amount, &limit.unit);
         Ok(Self {
             rule: limit.rule.clone(),
@@ -93,7 +93,7 @@ fn quantity(tokens: &Tokens, amount: Amount, unit: &str) -> Markup {
         return list_amount(tokens, amount, asset);
     }
     if unit == "transfers" {
-        return count(u64::try_from(amount.units()).unwrap_or(u64::MAX));
+        return count(amount);
     }
     plain(&format!("{} {}", value(amount), unit.to_uppercase()))
 }
@@ -116,8 +116,7 @@ pub(super) fn limits(
     }
     let lines = used_limits.iter().map(|limit| Line::new(context, limit));
     let lines = lines.collect::<Result<Vec<_>, _>>()?;
-    let is_partial =
-        client.is_none() && !context.application.bus().read(|state| state.usage.lists_all_groups());
+    let is_partial = client.is_none() && !context.state(|state| state.usage.lists_all_groups());
     Ok((!lines.is_empty()).then(|| markup(&Limits { is_partial, ..Limits::new(lines) })))
 }
 
@@ -133,7 +132,7 @@ mod tests {
             subject: None,
             label: None,
             used: used.to_owned(),
-            most: "1000".to_owned(),
+            max: "1000".to_owned(),
             unit: unit.to_owned(),
             is_incomplete,
         };

@@ -1,6 +1,6 @@
 //! Reads reports as the API does, and writes the form with the filters that a page declares.
 
-use std::collections::BTreeSet;
+use std::{collections::BTreeSet, fmt::Display};
 
 use askama::Template;
 use strongroom_api::{
@@ -23,7 +23,7 @@ const MAX_NAMES: u32 = 500;
 
 /// A field of the form above a list. The report must have its parameter.
 #[derive(Clone, Copy)]
-pub enum ListFilter {
+pub(super) enum ListFilter {
     /// The parameter `q`, with the words in the empty field.
     Search(&'static str),
     /// A parameter, with its values and the page's words for them. The first applies until the person chooses.
@@ -39,7 +39,7 @@ pub enum ListFilter {
 
 impl ListFilter {
     /// The usual orders of payments.
-    pub const ORDER: Self = Self::Choice(
+    pub(super) const ORDER: Self = Self::Choice(
         "sort",
         &[("newest", "Newest first"), ("oldest", "Oldest first"), ("value", "Largest first")],
     );
@@ -76,13 +76,18 @@ struct Field {
     choices: Vec<Choice>,
 }
 
-struct Choice {
-    value: String,
-    words: String,
+/// An option of a `select`.
+pub(super) struct Choice {
+    pub(super) value: String,
+    pub(super) words: String,
 }
 
 impl Choice {
-    fn new(value: &str, words: &str) -> Self {
+    pub(super) fn asset(asset: Asset) -> Self {
+        Self { value: asset.to_string(), words: asset_name(asset) }
+    }
+
+    pub(super) fn new(value: &str, words: &str) -> Self {
         Self { value: value.to_owned(), words: words.to_owned() }
     }
 }
@@ -197,18 +202,25 @@ impl PageContext {
 
     /// The coins of the networks that have wallets, and the admitted tokens.
     fn asset_choices(&self) -> Vec<Choice> {
-        let networks: BTreeSet<Network> = if self.may("read-wallets") {
-            self.application.bus().read(|state| {
-                let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
-                holdings.map(|holding| holding.network).collect()
-            })
+        let mut assets = if self.may("read-wallets") {
+            self.coins()
         } else {
-            Network::ALL.into()
+            Network::ALL.map(Network::native_asset).into()
         };
-        let coins = networks.into_iter().map(Network::native_asset);
-        let assets: BTreeSet<Asset> = coins.chain(self.tokens.0.keys().copied()).collect();
-        let choice = |asset: Asset| Choice { value: asset.to_string(), words: asset_name(asset) };
-        [Choice::new("", "All assets")].into_iter().chain(assets.into_iter().map(choice)).collect()
+        assets.extend(self.tokens.0.keys());
+        let choices = assets.into_iter().map(Choice::asset);
+        [Choice::new("", "All assets")].into_iter().chain(choices).collect()
+    }
+
+    /// The coins of the networks that have a wallet. Empty if the person may not read wallets.
+    pub(super) fn coins(&self) -> BTreeSet<Asset> {
+        if !self.may("read-wallets") {
+            return BTreeSet::new();
+        }
+        self.state(|state| {
+            let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+            holdings.map(|holding| holding.network.native_asset()).collect()
+        })
     }
 
     /// Reads the names in `CLIENTS` or `WALLETS`, sorted. Empty if the person may not read them.
@@ -222,10 +234,7 @@ impl PageContext {
         report: &'static Report,
         filter: Filter,
     ) -> Result<Vec<Named>, Failure> {
-        if !self.may(endpoint(report)?.action) {
-            return Ok(Vec::new());
-        }
-        let rows = self.newest(report, filter, MAX_NAMES).await?;
+        let rows = self.readable(report, filter, MAX_NAMES).await?;
         let named = |row: &Row| {
             let id = row.text(report.row).to_owned();
             let label = row.text("label").to_owned();
@@ -237,7 +246,29 @@ impl PageContext {
         Ok(choices)
     }
 
-    /// Reads the newest rows of a report.
+    /// Reads the row with this key.
+    pub(super) async fn row(
+        &self,
+        report: &'static Report,
+        key: impl Display,
+    ) -> Result<Row, Failure> {
+        self.application.row(&self.caller, report, key).await
+    }
+
+    /// Reads the newest rows of a report. There are none if the person may not list it.
+    pub(super) async fn readable(
+        &self,
+        report: &'static Report,
+        filter: Filter,
+        limit: u32,
+    ) -> Result<Vec<Row>, Failure> {
+        if !self.may(endpoint(report)?.action) {
+            return Ok(Vec::new());
+        }
+        self.newest(report, filter, limit).await
+    }
+
+    /// Reads the newest rows of a report, without asking for a permission.
     pub(super) async fn newest(
         &self,
         report: &'static Report,

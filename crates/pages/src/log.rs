@@ -2,16 +2,13 @@
 
 use askama::Template;
 use serde::Deserialize;
-use strongroom_api::{
-    failure::Failure,
-    rest::{Problem, encoded},
-};
+use strongroom_api::rest::{Problem, encoded};
 use strongroom_projections::{ENTRIES, Filter, Page as RowRange, Row};
 
 use crate::{
-    escape::Markup,
-    format::{count, exact_time, link, short_id, words},
+    format::{self, plain, short_id, words},
     frame::{Page, PageContext},
+    list::Listing,
 };
 
 const ROWS_PER_PAGE: u32 = 50;
@@ -27,24 +24,14 @@ struct LogQuery {
 
 #[derive(Template)]
 #[template(path = "log.html")]
-struct LogPage {
-    size: Markup,
+struct LogPage<'a> {
+    context: &'a PageContext,
+    listing: Listing,
+    size: u64,
     /// How many of the newest entries the witnesses haven't cosigned yet.
     unsigned: u64,
     /// The name of the stream that the person has chosen, or empty.
     stream: String,
-    lines: Vec<Line>,
-    next: Option<String>,
-}
-
-struct Line {
-    position: u64,
-    event: String,
-    /// A link to all events of the same stream.
-    stream: Markup,
-    actor: String,
-    time: Markup,
-    entry: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -54,14 +41,15 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let range = RowRange { after, ..RowRange::newest(ROWS_PER_PAGE) };
     let (rows, next) = context.application.rows(&context.caller, &ENTRIES, filter, range).await?;
     let size = context.application.log_head().position;
+    let next = next.map(|after| format!("{}&after={after}", stream_url(&stream)));
     let page = LogPage {
-        size: count(size),
+        context: &context,
+        listing: Listing { rows, filter: plain(""), is_narrowed: !stream.is_empty(), next },
+        size,
         unsigned: size.saturating_sub(context.cosigned),
         stream: stream_name(&stream),
-        lines: rows.iter().map(|row| line(&context, row)).collect::<Result<_, _>>()?,
-        next: next.map(|after| format!("{}&after={after}", stream_url(&stream))),
     };
-    Ok(context.page("Log", &page))
+    context.page("Log", &page)
 }
 
 fn stream_url(stream: &str) -> String {
@@ -76,16 +64,7 @@ fn stream_name(stream: &str) -> String {
     }
 }
 
-fn line(context: &PageContext, row: &Row) -> Result<Line, Failure> {
+fn actor(context: &PageContext, row: &Row) -> String {
     let actor = row.text("actor");
-    let stream = row.text("stream");
-    let person = actor.strip_prefix("person:");
-    Ok(Line {
-        position: row.position(),
-        event: words(&row.text("kind").replace('.', " ")),
-        stream: link(&stream_url(stream), &stream_name(stream)),
-        actor: person.map_or_else(|| actor.to_owned(), |id| context.person(id)),
-        time: exact_time(row.read("time")?, context.now),
-        entry: context.entry(row.position()),
-    })
+    actor.strip_prefix("person:").map_or_else(|| actor.to_owned(), |id| context.person(id))
 }

@@ -10,8 +10,8 @@ use strongroom_domain::{Network, key::Protocol};
 use strongroom_projections::{Filter, KEYS, PROPOSALS, Row, SIGNERS};
 
 use crate::{
-    escape::Markup,
-    format::{name, network_name, time},
+    cells,
+    format::network_name,
     frame::{Page, PageContext},
     wallets::key_holders,
 };
@@ -29,14 +29,13 @@ struct NewWalletQuery {
 
 #[derive(Template)]
 #[template(path = "new-wallet.html")]
-struct NewWallet {
+struct NewWallet<'a> {
+    context: &'a PageContext,
     /// The networks for which the policy has confirmations. On others, people would approve a key of no use.
     networks: Vec<NetworkChoice>,
     chosen: Option<NetworkChoice>,
     key: Option<SpareKey>,
-    signers: Vec<SignerChoice>,
-    can_propose: bool,
-    can_create: bool,
+    signers: Vec<Row>,
 }
 
 struct NetworkChoice {
@@ -51,19 +50,9 @@ impl NetworkChoice {
     }
 }
 
-struct SignerChoice {
-    id: String,
-    name: Markup,
-    is_default: bool,
-}
-
 /// A key without a wallet.
 struct SpareKey {
-    id: String,
-    proposal: String,
-    holders: String,
-    maker: String,
-    requested: Markup,
+    row: Row,
     progress: KeyProgress,
 }
 
@@ -77,10 +66,8 @@ enum KeyProgress {
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let NewWalletQuery { network } = context.query()?;
-    let mut networks: Vec<Network> = context.application.bus().read(|state| {
-        let charter = state.charter.in_force().ok();
-        charter.iter().flat_map(|charter| charter.policy.confirmations.keys().copied()).collect()
-    });
+    let networks = context.policy(|policy| Some(policy.confirmations.keys().copied().collect()));
+    let mut networks: Vec<Network> = networks.unwrap_or_default();
     networks.retain(|network| !network.has_own_node());
     let chosen = network.filter(|network| networks.contains(network)).map(NetworkChoice::new);
     let key = match &chosen {
@@ -89,14 +76,13 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     };
     let signers = signer_choices(&context).await?;
     let page = NewWallet {
+        context: &context,
         networks: networks.into_iter().map(NetworkChoice::new).collect(),
         chosen,
         key,
         signers,
-        can_propose: context.may("request-key"),
-        can_create: context.may("create-wallet"),
     };
-    Ok(context.page("New wallet", &page).narrow())
+    Ok(context.page("New wallet", &page)?.narrow())
 }
 
 async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<SpareKey>, Failure> {
@@ -104,18 +90,11 @@ async fn spare_key(context: &PageContext, protocol: &str) -> Result<Option<Spare
         return Ok(None);
     }
     let keys = context.newest(&KEYS, Filter::default(), MAX_ROWS).await?;
-    let is_spare = |key: &&Row| key.text("protocol") == protocol && key.get("wallet").is_null();
-    let Some(key) = keys.iter().find(is_spare) else { return Ok(None) };
-    let proposal_id = key.text("proposal");
-    let proposal = context.application.row(&context.caller, &PROPOSALS, proposal_id).await?;
-    Ok(Some(SpareKey {
-        id: key.text("key").to_owned(),
-        proposal: proposal_id.to_owned(),
-        holders: key_holders(key),
-        maker: context.person(key.text("maker")),
-        requested: time(key.read("requested_at")?, context.now),
-        progress: progress(key.text("state"), proposal.text("state"), key.text("reason")),
-    }))
+    let is_spare = |key: &Row| key.text("protocol") == protocol && key.get("wallet").is_null();
+    let Some(row) = keys.into_iter().find(is_spare) else { return Ok(None) };
+    let proposal = context.row(&PROPOSALS, row.text("proposal")).await?;
+    let progress = progress(row.text("state"), proposal.text("state"), row.text("reason"));
+    Ok(Some(SpareKey { row, progress }))
 }
 
 fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress {
@@ -133,11 +112,8 @@ fn progress(key_state: &str, proposal_state: &str, reason: &str) -> KeyProgress 
 }
 
 /// The signers that can hold a share, by their names.
-async fn signer_choices(context: &PageContext) -> Result<Vec<SignerChoice>, Failure> {
-    if !context.may("read-signers") {
-        return Ok(Vec::new());
-    }
-    let mut rows = context.newest(&SIGNERS, Filter::default(), MAX_ROWS).await?;
+async fn signer_choices(context: &PageContext) -> Result<Vec<Row>, Failure> {
+    let mut rows = context.readable(&SIGNERS, Filter::default(), MAX_ROWS).await?;
     rows.retain(|row| {
         let is_set = |column: &str| row.get(column).as_bool() == Some(true);
         !is_set("offline") && !is_set("retired") && row.get("quarantined_by").is_null()
@@ -145,12 +121,7 @@ async fn signer_choices(context: &PageContext) -> Result<Vec<SignerChoice>, Fail
     // Signers without a name stay in the order in which they were enrolled.
     rows.reverse();
     rows.sort_by(|left, right| left.text("label").cmp(right.text("label")));
-    let choices = rows.iter().enumerate().map(|(index, row)| SignerChoice {
-        id: row.text("signer").to_owned(),
-        name: name(row.text("label"), row.text("signer")),
-        is_default: index < DEFAULT_HOLDERS,
-    });
-    Ok(choices.collect())
+    Ok(rows)
 }
 
 #[cfg(test)]

@@ -6,16 +6,17 @@ use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{application::RequestTransaction, failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, ClientId, Date, Network, PersonId, freeze::FreezeScope};
+use strongroom_domain::{Amount, Asset, ClientId, Date, Network, PersonId, policy::Destination};
 use strongroom_projections::{ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS};
 use uuid::Uuid;
 
 use crate::{
     escape::Markup,
-    format::{address, asset_name, duration, full_amount, name, network_name, plain, short_id},
+    format::{
+        address, amount_text, asset_name, duration, full_amount, name, network_name, short_id,
+    },
     frame::{Page, PageContext},
-    freezes::frozen_scopes,
-    list::{Named, datalist},
+    list::{Choice, Named, datalist},
     withdrawal::{asset_and_value, rules},
 };
 
@@ -79,29 +80,13 @@ struct Payer {
     is_frozen: bool,
     asset: Asset,
     available: Amount,
-    symbol: String,
-    fee_symbol: String,
-    accounts: Vec<FormOption>,
-    wallets: Vec<FormOption>,
+    accounts: Vec<Choice>,
+    wallets: Vec<Choice>,
     /// The policy's destinations that the account has paid lately.
-    used_destinations: Vec<FormOption>,
-    other_destinations: Vec<FormOption>,
-}
-
-impl Payer {
-    fn chosen_destination(&self) -> Option<&FormOption> {
-        self.used_destinations
-            .iter()
-            .chain(&self.other_destinations)
-            .find(|option| option.is_chosen)
-    }
-}
-
-struct FormOption {
-    value: String,
-    name: Markup,
-    detail: Markup,
-    is_chosen: bool,
+    used_destinations: Vec<Choice>,
+    other_destinations: Vec<Choice>,
+    /// The policy's destination that the person has chosen.
+    destination: Option<Destination>,
 }
 
 struct Preview {
@@ -129,7 +114,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     // A link may name only the account.
     if form.client.is_empty() && !form.account.is_empty() {
-        let account = context.application.row(&context.caller, &ACCOUNTS, &form.account).await?;
+        let account = context.row(&ACCOUNTS, &form.account).await?;
         account.text("client").clone_into(&mut form.client);
     }
     let clients = context.named(&CLIENTS).await?;
@@ -155,7 +140,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     };
     let clients = datalist("clients", &clients);
     let page = NewWithdrawal { form, clients, payer, preview, mistakes, key: Uuid::now_v7() };
-    Ok(context.page("New withdrawal", &page))
+    context.page("New withdrawal", &page)
 }
 
 /// The clients that a text may mean. The form offers only the newest, so the report is searched for any other text.
@@ -224,25 +209,24 @@ async fn read_payer(
 
     // Only destinations on the wallet's network can be paid.
     let network = wallet.map_or("", |wallet| wallet.text("network"));
-    let (used_destinations, other_destinations) = destinations(context, network, &form.destination)
-        .into_iter()
+    let listed = destinations(context, network);
+    let (used_destinations, other_destinations) = listed
+        .iter()
+        .map(|Destination { address, label, .. }| {
+            Choice::new(address.as_str(), &format!("{label}: {address}"))
+        })
         .partition(|option| paid.iter().any(|row| row.text("destination") == option.value));
-    let account_options =
-        accounts.iter().rev().map(|row| account_option(context, row, &form.account));
+    let account_options = accounts.iter().rev().map(|row| account_option(context, row));
     Ok(Some(Payer {
         client: name(account.text("client_label"), client),
-        is_frozen: frozen_scopes(context).contains(&FreezeScope::Client(account.read("client")?)),
+        is_frozen: context.is_client_frozen(account),
         asset,
         available: account.read("available")?,
-        symbol: asset.symbol(),
-        fee_symbol: asset.network().symbol().to_owned(),
         accounts: account_options.collect::<Result<_, _>>()?,
-        wallets: wallets
-            .iter()
-            .map(|row| wallet_option(row, &form.wallet))
-            .collect::<Result<_, _>>()?,
+        wallets: wallets.iter().map(wallet_option).collect::<Result<_, _>>()?,
         used_destinations,
         other_destinations,
+        destination: listed.into_iter().find(|listed| listed.address.as_str() == form.destination),
     }))
 }
 
@@ -258,62 +242,35 @@ async fn read_wallets(context: &PageContext, asset: Asset) -> Result<Vec<Row>, F
     Ok(wallets)
 }
 
-fn account_option(
-    context: &PageContext,
-    account: &Row,
-    chosen: &str,
-) -> Result<FormOption, Failure> {
+fn account_option(context: &PageContext, account: &Row) -> Result<Choice, Failure> {
     let asset: Asset = account.read("asset")?;
-    Ok(FormOption {
-        value: account.text("account").to_owned(),
-        name: plain(&match account.text("label") {
-            "" => asset_name(asset),
-            label => format!("{label}, {}", asset_name(asset)),
-        }),
-        detail: full_amount(&context.tokens, account.read("available")?, asset),
-        is_chosen: account.text("account") == chosen,
-    })
+    let available = amount_text(&context.tokens, account.read("available")?, asset);
+    let words = match account.text("label") {
+        "" => format!("{}: {available}", asset_name(asset)),
+        label => format!("{label}, {}: {available}", asset_name(asset)),
+    };
+    Ok(Choice::new(account.text("account"), &words))
 }
 
-fn wallet_option(wallet: &Row, chosen: &str) -> Result<FormOption, Failure> {
+fn wallet_option(wallet: &Row) -> Result<Choice, Failure> {
     let id = wallet.text("wallet");
-    Ok(FormOption {
-        value: id.to_owned(),
-        name: plain(&match wallet.text("label") {
-            "" => format!("Wallet …{}", short_id(id)),
-            label => label.to_owned(),
-        }),
-        detail: plain(&format!(
-            "{}, {}",
-            wallet.text("tier"),
-            network_name(wallet.read("network")?)
-        )),
-        is_chosen: id == chosen,
-    })
+    let name = match wallet.text("label") {
+        "" => format!("Wallet …{}", short_id(id)),
+        label => label.to_owned(),
+    };
+    let network = network_name(wallet.read("network")?);
+    Ok(Choice::new(id, &format!("{name}: {}, {network}", wallet.text("tier"))))
 }
 
 /// The policy's destinations on a network, by name. Empty if the person may not read the policy.
-fn destinations(context: &PageContext, network: &str, chosen: &str) -> Vec<FormOption> {
-    if !context.may("read-policy") {
-        return Vec::new();
-    }
-    let mut options: Vec<FormOption> = context.application.bus().read(|state| {
-        let charter = state.charter.in_force().ok();
-        let listed = charter.into_iter().flat_map(|charter| &charter.policy.destinations);
-        listed
-            .filter(|destination| {
-                destination.network.name() == network && !destination.address.is_any()
-            })
-            .map(|destination| FormOption {
-                value: destination.address.as_str().to_owned(),
-                name: plain(&destination.label.to_string()),
-                detail: plain(destination.address.as_str()),
-                is_chosen: destination.address.as_str() == chosen,
-            })
-            .collect()
+fn destinations(context: &PageContext, network: &str) -> Vec<Destination> {
+    let listed = context.policy(|policy| Some(policy.destinations.clone()));
+    let mut listed = listed.filter(|_| context.may("read-policy")).unwrap_or_default();
+    listed.retain(|destination| {
+        destination.network.name() == network && !destination.address.is_any()
     });
-    options.sort_by_cached_key(|option| option.name.0.to_lowercase());
-    options
+    listed.sort_by_cached_key(|destination| destination.label.to_string().to_lowercase());
+    listed
 }
 
 /// Notes what is wrong with each field. If the form is complete and nothing is wrong, it asks the policy.
@@ -332,7 +289,7 @@ async fn check_form(
     }
     // The page must not choose between two destinations.
     let typed = Some(form.address.trim()).filter(|text| !text.is_empty());
-    let listed = payer.chosen_destination().map(|option| option.value.as_str());
+    let listed = payer.destination.as_ref().map(|listed| listed.address.as_str());
     if typed.is_some() && listed.is_some() {
         "Choose a destination or type an address, but not both.".clone_into(&mut mistakes.address);
     }

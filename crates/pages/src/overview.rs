@@ -7,17 +7,15 @@ use std::{
 
 use askama::Template;
 use strongroom_api::{application::views::TrialBalance, failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, Timestamp, freeze::FreezeScope, labels::Labelled};
+use strongroom_domain::{Amount, Asset, freeze::FreezeScope, labels::Labelled};
 use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 
 use crate::{
+    cells,
     chart::chart,
     deposits::is_held,
-    escape::{Markup, markup},
-    format::{
-        Figure, Tone, ago, asset_name, figures, full_amount, link, list_amount, name, plain,
-        state_as, thousandths, time, value,
-    },
+    escape::Markup,
+    format::{self, Tone, full_amount, joined, link, plain, state_as, thousandths, value},
     frame::{Page, PageContext},
     limits::limits,
     withdrawals::{InState, destination_name, in_progress, stopping_freeze, transfer_state},
@@ -39,23 +37,36 @@ const STAGES: [(&str, &[&str]); 5] = [
 
 #[derive(Template)]
 #[template(path = "overview.html")]
-struct Overview {
+struct Overview<'a> {
+    context: &'a PageContext,
     /// The assets of which less is held than owed.
     uncovered: String,
     /// Whether debits equal credits in each asset.
     is_balanced: bool,
     /// The sentence about freezes. Empty if there are none.
     frozen: String,
-    can_request: bool,
     /// Empty once all are done, or something was deposited.
     first_steps: Vec<FirstStep>,
-    figures: Markup,
-    currency: String,
-    assets: Vec<HeldLine>,
+    figures: [Figure; 4],
+    assets: &'a [AssetTotals],
+    /// The value of all assets that have a price.
+    held_value: Option<Amount>,
     chart: Option<Markup>,
     stages: Vec<StageCount>,
-    withdrawals: Vec<OpenWithdrawal>,
+    withdrawals: Vec<&'a Row>,
     limits: Option<Markup>,
+}
+
+/// One of the numbers that lead the page.
+struct Figure {
+    title: &'static str,
+    /// `None` if the number is normal.
+    tone: Option<Tone>,
+    number: String,
+    /// Such as `USD`. It may be empty.
+    unit: String,
+    /// The small line below the number.
+    note: Markup,
 }
 
 struct FirstStep {
@@ -66,18 +77,6 @@ struct FirstStep {
     path: Option<&'static str>,
 }
 
-struct HeldLine {
-    asset: String,
-    held: Markup,
-    value: String,
-    /// In thousandths of the value of all assets that have a price.
-    share: Option<u128>,
-    colder: String,
-    is_balanced: bool,
-    /// Exactly how much less is held than owed.
-    missing: Option<Markup>,
-}
-
 struct StageCount {
     title: &'static str,
     state: &'static str,
@@ -85,49 +84,46 @@ struct StageCount {
     is_more: bool,
 }
 
-struct OpenWithdrawal {
-    id: String,
-    client: Markup,
-    destination: Markup,
-    amount: Markup,
-    state: Markup,
-}
-
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
-    let totals = asset_totals(&context).await?;
-    let freezes = freezes_in_force(&context).await?;
+    let mut totals = asset_totals(&context).await?;
+    let in_force = Filter::equals("state", "in-force");
+    let freezes = context.readable(&FREEZES, in_force, MAX_COUNTED).await?;
     let states = in_progress(&context).await?;
-    let withdrawals = newest_withdrawals(&context, &states)?;
     // Items count with their collection.
     let charted: BTreeSet<_> = totals.iter().map(|total| total.asset.without_item()).collect();
     let chart = chart(&context, &charted).await?;
     let deposits = deposits_figure(&context).await?;
-    let lines: Vec<_> = totals.iter().map(|total| asset_line(&context, total)).collect();
+    let uncovered = uncovered(&totals);
+    let held_value = priced_value(&context, &totals);
+    // What is wrong comes first, and then what is worth most.
+    totals.sort_by_cached_key(|total| {
+        (total.is_balanced && total.held >= total.owed, Reverse(total.share(&context, held_value)))
+    });
     let page = Overview {
-        uncovered: uncovered(&lines),
+        context: &context,
+        uncovered,
         is_balanced: totals.iter().all(|total| total.is_balanced),
-        frozen: frozen_sentence(&freezes),
-        can_request: context.may("request-transfer"),
+        frozen: frozen_sentence(&context, &freezes),
         first_steps: if totals.is_empty() { first_steps(&context) } else { Vec::new() },
-        figures: figures(&[
+        figures: [
             held_figure(&context, &totals),
             approvals_figure(&context)?,
             deposits,
-            freezes_figure(&context, &freezes),
-        ]),
-        currency: context.currency(),
-        assets: held_lines(&context, &totals),
+            freezes_figure(&context, &freezes)?,
+        ],
+        assets: &totals,
+        held_value,
         chart,
         stages: stage_counts(&states),
-        withdrawals,
+        withdrawals: newest_withdrawals(&states),
         limits: limits(&context, None)?,
     };
-    Ok(context.page("Overview", &page))
+    context.page("Overview", &page)
 }
 
 /// Lists what a new institution must do before clients can use it. Empty if all of it is done.
 fn first_steps(context: &PageContext) -> Vec<FirstStep> {
-    let are_done = context.application.bus().read(|state| {
+    let are_done = context.state(|state| {
         let charter = state.charter.in_force();
         let has_destination = charter.is_ok_and(|charter| !charter.policy.destinations.is_empty());
         [!state.wallets.is_empty(), !state.account_holders.is_empty(), has_destination]
@@ -166,21 +162,9 @@ const FIRST_STEPS: [[&str; 4]; 3] = [
 
 // ---- The four numbers ----
 
-#[derive(Template)]
-#[template(ext = "html", source = "{{ start }}{{ words }}{{ end }}")]
-struct FigureNote<'a> {
-    start: Markup,
-    words: &'a str,
-    end: Markup,
-}
-
-fn note(start: Markup, words: &str, end: Markup) -> Markup {
-    markup(&FigureNote { start, words, end })
-}
-
-fn counted(title: &str, count: usize, tone: Tone, note: Markup) -> Figure {
+fn counted(title: &'static str, count: usize, tone: Tone, note: Markup) -> Figure {
     let tone = (count > 0).then_some(tone);
-    Figure { title: title.to_owned(), tone, number: count.to_string(), unit: String::new(), note }
+    Figure { title, tone, number: count.to_string(), unit: String::new(), note }
 }
 
 /// The value of the assets that have a price. `None` if none has.
@@ -209,10 +193,10 @@ fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
     };
     let assets_unit = if held.len() == 1 { "asset" } else { "assets" };
     Figure {
-        title: "Held for clients".to_owned(),
+        title: "Held for clients",
         tone: None,
         number: held_value.map_or_else(|| held.len().to_string(), value),
-        unit: held_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency()),
+        unit: held_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency.clone()),
         note: plain(&format!("{coverage}{prices}")),
     }
 }
@@ -220,10 +204,11 @@ fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
 fn approvals_figure(context: &PageContext) -> Result<Figure, Failure> {
     let proposals = context.proposals_to_answer();
     let note = match proposals.iter().min_by_key(|proposal| proposal.position()) {
-        Some(oldest) => {
-            let opened = ago(oldest.read("opened_at")?, context.now);
-            note(link("/approvals", "Answer them"), ", oldest ", opened)
-        }
+        Some(oldest) => joined(&[
+            link("/approvals", "Answer them"),
+            plain(", oldest "),
+            context.ago(oldest, "opened_at")?,
+        ]),
         None => plain("Nothing waits for you."),
     };
     Ok(counted("For you to approve", context.to_answer.len(), Tone::Waits, note))
@@ -245,56 +230,40 @@ async fn deposits_figure(context: &PageContext) -> Result<Figure, Failure> {
     Ok(figure)
 }
 
-fn freezes_figure(context: &PageContext, freezes: &[FreezeInForce]) -> Figure {
-    let note = freezes.first().map_or_else(
-        || plain("Nothing is frozen."),
-        |newest| note(link("/security", "See why"), ", since ", time(newest.since, context.now)),
-    );
+fn freezes_figure(context: &PageContext, freezes: &[Row]) -> Result<Figure, Failure> {
+    let note = match freezes.first() {
+        Some(newest) => joined(&[
+            link("/security", "See why"),
+            plain(", since "),
+            context.time(newest, "set_at")?,
+        ]),
+        None => plain("Nothing is frozen."),
+    };
     let mut figure = counted("Frozen", freezes.len(), Tone::Stopped, note);
     if u32::try_from(freezes.len()) == Ok(MAX_COUNTED) {
         figure.number.push('+');
     }
-    figure
+    Ok(figure)
 }
 
 // ---- Freezes and withdrawals ----
 
-struct FreezeInForce {
-    scope: FreezeScope,
-    /// The label of the client or the wallet, if there is one.
-    label: Option<String>,
-    since: Timestamp,
-}
-
-/// Reads them, newest first. Empty if the person may not.
-async fn freezes_in_force(context: &PageContext) -> Result<Vec<FreezeInForce>, Failure> {
-    let mut freezes = Vec::new();
-    if !context.may("read-freezes") {
-        return Ok(freezes);
-    }
-    for row in context.newest(&FREEZES, Filter::equals("state", "in-force"), MAX_COUNTED).await? {
-        let scope: FreezeScope = row.read("scope")?;
-        let labelled = match &scope {
-            FreezeScope::Wallet(wallet) => Some(Labelled::Wallet(*wallet)),
-            FreezeScope::Client(client) => Some(Labelled::Client(*client)),
-            FreezeScope::Destination { .. } | FreezeScope::Everything => None,
-        };
-        let bus = context.application.bus();
-        let label = bus.read(|state| state.labels.of(labelled?).map(ToString::to_string));
-        freezes.push(FreezeInForce { scope, label, since: row.read("set_at")? });
-    }
-    Ok(freezes)
-}
-
-fn frozen_sentence(freezes: &[FreezeInForce]) -> String {
-    if freezes.iter().any(|freeze| freeze.scope == FreezeScope::Everything) {
-        return "All withdrawals are frozen.".to_owned();
-    }
-    match freezes {
-        [] => String::new(),
-        [FreezeInForce { label: Some(label), .. }] => format!("{label} is frozen."),
-        _ => "Some withdrawals are frozen.".to_owned(),
-    }
+fn frozen_sentence(context: &PageContext, freezes: &[Row]) -> String {
+    let scopes: Vec<FreezeScope> =
+        freezes.iter().filter_map(|row| row.read("scope").ok()).collect();
+    let label = match scopes.as_slice() {
+        _ if freezes.is_empty() => return String::new(),
+        _ if scopes.contains(&FreezeScope::Everything) => {
+            return "All withdrawals are frozen.".to_owned();
+        }
+        [FreezeScope::Wallet(wallet)] => context.label(Labelled::Wallet(*wallet)),
+        [FreezeScope::Client(client)] => context.label(Labelled::Client(*client)),
+        _ => None,
+    };
+    label.map_or_else(
+        || "Some withdrawals are frozen.".to_owned(),
+        |label| format!("{label} is frozen."),
+    )
 }
 
 fn stage_counts(states: &[InState]) -> Vec<StageCount> {
@@ -312,28 +281,20 @@ fn stage_counts(states: &[InState]) -> Vec<StageCount> {
 }
 
 /// Moves between our wallets are left out.
-fn newest_withdrawals(
-    context: &PageContext,
-    states: &[InState],
-) -> Result<Vec<OpenWithdrawal>, Failure> {
+fn newest_withdrawals(states: &[InState]) -> Vec<&Row> {
     let mut rows: Vec<&Row> = states.iter().flat_map(|state| &state.rows).collect();
     rows.retain(|row| !row.get("client").is_null());
     rows.sort_by_key(|row| Reverse(row.position()));
-    rows.into_iter().take(MAX_WITHDRAWALS).map(|row| open_withdrawal(context, row)).collect()
+    rows.truncate(MAX_WITHDRAWALS);
+    rows
 }
 
-fn open_withdrawal(context: &PageContext, row: &Row) -> Result<OpenWithdrawal, Failure> {
-    Ok(OpenWithdrawal {
-        id: row.text("transaction").to_owned(),
-        client: name(row.text("client_label"), row.text("client")),
-        destination: destination_name(row),
-        amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        state: if context.waits_for_me(row) && stopping_freeze(context, row).is_none() {
-            state_as(Tone::Waits, "Waits for you")
-        } else {
-            transfer_state(context, row)
-        },
-    })
+fn open_state(context: &PageContext, row: &Row) -> Markup {
+    if context.waits_for_me(row) && stopping_freeze(context, row).is_none() {
+        state_as(Tone::Waits, "Waits for you")
+    } else {
+        transfer_state(context, row)
+    }
 }
 
 // ---- What is held and owed ----
@@ -345,8 +306,9 @@ pub(super) struct AssetTotals {
     /// The parts of `held` that are in cold and in warm wallets.
     pub(super) cold: Amount,
     warm: Amount,
-    owed: Amount,
-    is_balanced: bool,
+    pub(super) owed: Amount,
+    /// Whether all debits equal all credits. If not, the books are wrong.
+    pub(super) is_balanced: bool,
 }
 
 impl AssetTotals {
@@ -366,7 +328,33 @@ impl AssetTotals {
         })
     }
 
-    fn colder(&self) -> String {
+    /// The sums in a proof of reserves, which doesn't say in which wallets they were.
+    pub(super) const fn proven(asset: Asset, held: Amount, owed: Amount) -> Self {
+        Self { asset, held, cold: Amount::ZERO, warm: Amount::ZERO, owed, is_balanced: true }
+    }
+
+    /// Says how `held` compares with `owed`.
+    pub(super) fn sign(&self) -> &'static str {
+        match self.held.cmp(&self.owed) {
+            Ordering::Less => "<",
+            Ordering::Equal => "=",
+            Ordering::Greater => ">",
+        }
+    }
+
+    /// Exactly how much less is held than owed.
+    fn missing(&self, context: &PageContext) -> Option<Markup> {
+        let missing = self.owed.checked_sub(self.held).filter(|missing| !missing.is_zero())?;
+        Some(full_amount(&context.tokens, missing, self.asset))
+    }
+
+    /// The value in thousandths of `whole`.
+    fn share(&self, context: &PageContext, whole: Option<Amount>) -> Option<u128> {
+        Some(thousandths(context.valuation(self.held, self.asset)?, whole?))
+    }
+
+    /// Says which part is in cold and in warm wallets.
+    pub(super) fn colder(&self) -> String {
         let shares = [share(self.cold, self.held, "cold"), share(self.warm, self.held, "warm")];
         shares.into_iter().flatten().collect::<Vec<_>>().join(", ")
     }
@@ -376,75 +364,11 @@ pub(super) async fn asset_totals(context: &PageContext) -> Result<Vec<AssetTotal
     context.application.balances().await?.iter().map(AssetTotals::read).collect()
 }
 
-/// Puts what is wrong first, and then what is worth most.
-fn held_lines(context: &PageContext, totals: &[AssetTotals]) -> Vec<HeldLine> {
-    let whole = priced_value(context, totals);
-    let line = |total: &AssetTotals| {
-        let missing = total.owed.checked_sub(total.held).filter(|missing| !missing.is_zero());
-        let part = context.valuation(total.held, total.asset);
-        HeldLine {
-            asset: asset_name(total.asset),
-            held: list_amount(&context.tokens, total.held, total.asset),
-            value: context.value(total.held, total.asset),
-            share: part.zip(whole).map(|(part, whole)| thousandths(part, whole)),
-            colder: total.colder(),
-            is_balanced: total.is_balanced,
-            missing: missing.map(|missing| full_amount(&context.tokens, missing, total.asset)),
-        }
-    };
-    let mut lines: Vec<_> = totals.iter().map(line).collect();
-    lines.sort_by_key(|line| (line.is_balanced && line.missing.is_none(), Reverse(line.share)));
-    lines
-}
-
-/// A line of `assets.html`, which has exact amounts.
-pub(super) struct AssetLine {
-    pub(super) asset: Asset,
-    /// Whether all debits equal all credits. If not, the books are wrong.
-    pub(super) is_balanced: bool,
-    pub(super) held: Markup,
-    /// Which part of it is in cold and in warm wallets.
-    pub(super) colder: String,
-    /// How `held` compares with `owed`.
-    pub(super) sign: &'static str,
-    pub(super) owed: Markup,
-}
-
-impl AssetLine {
-    pub(super) fn new(context: &PageContext, asset: Asset, held: Amount, owed: Amount) -> Self {
-        Self {
-            asset,
-            is_balanced: true,
-            held: full_amount(&context.tokens, held, asset),
-            colder: String::new(),
-            sign: match held.cmp(&owed) {
-                Ordering::Less => "<",
-                Ordering::Equal => "=",
-                Ordering::Greater => ">",
-            },
-            owed: full_amount(&context.tokens, owed, asset),
-        }
-    }
-
-    pub(super) fn name(&self) -> String {
-        asset_name(self.asset)
-    }
-}
-
 /// The assets of which less is held than owed.
-pub(super) fn uncovered(assets: &[AssetLine]) -> String {
-    let uncovered = assets.iter().filter(|line| line.sign == "<").map(|line| line.asset.symbol());
+pub(super) fn uncovered(assets: &[AssetTotals]) -> String {
+    let uncovered =
+        assets.iter().filter(|total| total.held < total.owed).map(|total| total.asset.symbol());
     uncovered.collect::<Vec<_>>().join(", ")
-}
-
-/// What wallets hold and what clients are owed now, according to the log.
-pub(super) async fn assets(context: &PageContext) -> Result<Vec<AssetLine>, Failure> {
-    Ok(asset_totals(context).await?.iter().map(|total| asset_line(context, total)).collect())
-}
-
-fn asset_line(context: &PageContext, total: &AssetTotals) -> AssetLine {
-    let line = AssetLine::new(context, total.asset, total.held, total.owed);
-    AssetLine { is_balanced: total.is_balanced, colder: total.colder(), ..line }
 }
 
 /// Says which part of what is held is in wallets of a tier. Rounded down, because some institutions

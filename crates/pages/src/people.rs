@@ -22,7 +22,7 @@ use strongroom_domain::{
 
 use crate::{
     escape::{Markup, markup},
-    format::{Tone, address, copyable_id, link, name, plain, state, state_as, time_left, words},
+    format::{self, Tone, address, link, name, plain, state, state_as, time_left, words},
     frame::{Page, PageContext},
 };
 
@@ -44,41 +44,30 @@ const ROLES: [(Role, &str, &str); 9] = [
 
 #[derive(Template)]
 #[template(path = "people.html")]
-struct PeoplePage {
-    human_count: usize,
+struct PeoplePage<'a> {
+    context: &'a PageContext,
+    people: Vec<PersonView>,
+    machines: Vec<MachineView>,
     program_count: usize,
     /// The names of the approvers who have no approval key.
     keyless: Vec<Markup>,
-    lines: Vec<PersonLine>,
-    machines: Vec<MachineLine>,
     changes: Vec<WaitingChange>,
     /// The stored names and addresses of people who have left, or whose invitation wasn't approved.
     leftovers: Vec<ContactView>,
-    can_propose: bool,
-    rights: Markup,
-    quorum: String,
 }
 
 #[derive(Template)]
 #[template(path = "person.html")]
-struct PersonPage {
-    line: PersonLine,
-    id: Markup,
-    is_program: bool,
-    /// Whether the person also signs in at the compliance server.
-    is_compliance: bool,
+struct PersonPage<'a> {
+    context: &'a PageContext,
+    person: &'a PersonView,
     keys: Vec<KeyLine>,
     /// The key that the link to this page asks to propose.
     offered_key: Option<KeyLine>,
     changes: Vec<WaitingChange>,
-    /// The stored name. Empty if there is none.
-    name: String,
     /// Empty if there is none, or if the caller may not read it.
     email: String,
     editable: EditableContact,
-    can_propose: bool,
-    rights: Markup,
-    quorum: String,
 }
 
 /// The parts of a person's contact that the caller may set.
@@ -86,21 +75,6 @@ enum EditableContact {
     NameAndEmail,
     Email,
     Nothing,
-}
-
-struct PersonLine {
-    id: String,
-    name: Markup,
-    roles: String,
-    groups: String,
-    key_count: usize,
-    status: Markup,
-}
-
-struct MachineLine {
-    id: Markup,
-    roles: String,
-    left: Markup,
 }
 
 struct KeyLine {
@@ -122,23 +96,12 @@ struct WaitingChange {
 /// The checkboxes for roles and groups.
 #[derive(Template)]
 #[template(path = "rights.html")]
-struct RightsFields {
+struct RightsFields<'a> {
     /// What the names of the fields begin with.
     prefix: &'static str,
-    roles: Vec<RoleChoice>,
-    groups: Vec<GroupChoice>,
-}
-
-struct GroupChoice {
-    name: String,
-    is_checked: bool,
-}
-
-struct RoleChoice {
-    value: &'static str,
-    verb: String,
-    meaning: &'static str,
-    is_checked: bool,
+    checked_roles: &'a [String],
+    checked_groups: &'a [String],
+    groups: BTreeSet<String>,
 }
 
 #[derive(Deserialize)]
@@ -162,22 +125,15 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
     }
     let keyless = people.iter().filter(|person| lacks_key(person));
     let page = PeoplePage {
-        human_count: people.iter().filter(|person| !person.program).count(),
+        context: &context,
         program_count: people.iter().filter(|person| person.program).count(),
         keyless: keyless.map(person_name).collect(),
-        lines: people.iter().map(line).collect(),
-        machines: everybody
-            .machines
-            .iter()
-            .map(|machine| machine_line(&context, machine))
-            .collect(),
+        people,
+        machines: everybody.machines,
         changes,
         leftovers,
-        can_propose: context.may("propose-people"),
-        rights: rights_fields(&context, None),
-        quorum: quorum(&context),
     };
-    Ok(context.page("People", &page))
+    context.page("People", &page)
 }
 
 pub(super) async fn person(context: PageContext, Id(id): Id<PersonId>) -> Result<Page, Problem> {
@@ -204,22 +160,16 @@ pub(super) async fn person(context: PageContext, Id(id): Id<PersonId>) -> Result
         key_line(key, &PeopleChange::RemoveKey { person: id, key: key.public().clone() })
     };
     let page = PersonPage {
-        line: line(&person),
-        id: copyable_id(&person.person),
-        is_program: person.program,
-        is_compliance: has_role(&person, Role::Compliance),
+        context: &context,
+        person: &person,
         keys: keys.iter().map(removable).collect(),
         offered_key: offered_key
             .map(|key| key_line(&key, &PeopleChange::AddKey { person: id, key: key.clone() })),
         changes: waiting_changes(&context, Some(id)),
-        name: person.name.clone().unwrap_or_default(),
         email: contact.and_then(|contact| contact.email).unwrap_or_default(),
         editable,
-        can_propose: context.may("propose-people"),
-        rights: rights_fields(&context, Some(&person)),
-        quorum: quorum(&context),
     };
-    Ok(context.page(person.name.as_deref().unwrap_or("Person"), &page).narrow())
+    Ok(context.page(person.name.as_deref().unwrap_or("Person"), &page)?.narrow())
 }
 
 fn offered_key(context: &PageContext) -> Result<Option<ApprovalKey>, Failure> {
@@ -237,7 +187,7 @@ fn approval_keys(person: &PersonView) -> Vec<ApprovalKey> {
     serde_json::from_value(person.approval_keys.clone()).unwrap_or_default()
 }
 
-fn has_role(person: &PersonView, role: Role) -> bool {
+pub(super) fn has_role(person: &PersonView, role: Role) -> bool {
     person.roles.iter().any(|name| name == role.name())
 }
 
@@ -258,8 +208,8 @@ fn role_verbs(roles: &[String]) -> String {
     words(&verbs.collect::<Vec<_>>().join(", "))
 }
 
-fn line(person: &PersonView) -> PersonLine {
-    let status = if person.invited {
+fn status(person: &PersonView) -> Markup {
+    if person.invited {
         state_as(Tone::Waits, if person.has_passkey { "Invited again" } else { "Invited" })
     } else if lacks_key(person) {
         state_as(Tone::Held, "Can’t approve")
@@ -269,29 +219,17 @@ fn line(person: &PersonView) -> PersonLine {
         state("active")
     } else {
         plain("No passkey")
-    };
-    PersonLine {
-        id: person.person.clone(),
-        name: person_name(person),
-        roles: role_verbs(&person.roles),
-        groups: if person.groups.is_empty() { "–".to_owned() } else { person.groups.join(", ") },
-        key_count: approval_keys(person).len(),
-        status,
     }
 }
 
-fn machine_line(context: &PageContext, machine: &MachineView) -> MachineLine {
-    MachineLine {
-        id: copyable_id(&machine.machine),
-        roles: role_verbs(&machine.roles),
-        left: time_left(&machine.expires_at, context.now),
-    }
+fn groups(person: &PersonView) -> String {
+    if person.groups.is_empty() { "–".to_owned() } else { person.groups.join(", ") }
 }
 
 /// Returns the open proposals about one person, or about anybody. Callers who may not read proposals get only their own.
 fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<WaitingChange> {
     let may_read = context.may("read-proposals");
-    context.application.bus().read(|state| {
+    context.state(|state| {
         let proposals = state.open_proposals.iter();
         let readable = proposals.filter(|(maker, _)| may_read || *maker == context.caller.person);
         let changes = readable.filter_map(|(maker, id)| {
@@ -321,18 +259,13 @@ fn waiting_changes(context: &PageContext, only_about: Option<PersonId>) -> Vec<W
 
 /// Returns the fields with a person's present rights, or those for a new person.
 fn rights_fields(context: &PageContext, person: Option<&PersonView>) -> Markup {
-    let roles = ROLES.into_iter().map(|(role, verb, meaning)| RoleChoice {
-        value: role.name(),
-        verb: words(verb),
-        meaning,
-        is_checked: person.map_or(role == Role::Viewer, |person| has_role(person, role)),
-    });
-    let groups = context.application.bus().read(group_names).into_iter().map(|name| GroupChoice {
-        is_checked: person.is_some_and(|person| person.groups.contains(&name)),
-        name,
-    });
-    let prefix = if person.is_some() { "change-rights." } else { "" };
-    markup(&RightsFields { prefix, roles: roles.collect(), groups: groups.collect() })
+    let viewer = [Role::Viewer.name().to_owned()];
+    markup(&RightsFields {
+        prefix: if person.is_some() { "change-rights." } else { "" },
+        checked_roles: person.map_or(&viewer, |person| &person.roles),
+        checked_groups: person.map_or(&[], |person| &person.groups),
+        groups: context.state(group_names),
+    })
 }
 
 /// The groups that have a member, or that the policy names.
@@ -344,7 +277,7 @@ fn group_names(state: &State) -> BTreeSet<String> {
 
 /// Says who must approve a change of people, such as `2 of treasury and 1 of board`.
 fn quorum(context: &PageContext) -> String {
-    context.application.bus().read(|state| {
+    context.state(|state| {
         let Ok(charter) = state.charter.in_force() else { return String::new() };
         let requirements = charter.governance.people.iter().map(|requirement| {
             format!("{} of the group “{}”", requirement.approvals, requirement.group)

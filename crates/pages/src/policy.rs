@@ -1,6 +1,7 @@
 //! `/policy`: the rules in force, the changes that wait, and the last changes.
 
 use askama::Template;
+use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
     Timestamp, charter::CharterInForce, policy::Policy, proposal::Subject, statement::policy_facts,
@@ -10,10 +11,10 @@ use strongroom_projections::{Filter, POLICIES, PROPOSALS, Row};
 use crate::{
     approvals::agreed,
     escape::{Markup, markup},
-    format::{Tone, ago, notice, plain, time, time_left},
+    format::{capitalised, plain, time, time_left},
     frame::{Page, PageContext},
     policy_change::value_form,
-    policy_text::{DESTINATION_FACT, capitalised, differences, readable},
+    policy_text::{DESTINATION_FACT, differences, readable},
 };
 
 /// The most proposals that are read in each state. Each contains a whole policy.
@@ -32,7 +33,8 @@ const OTHER_RULES: &str = "Other rules";
 
 #[derive(Template)]
 #[template(path = "policy.html")]
-struct PolicyPage {
+struct PolicyPage<'a> {
+    context: &'a PageContext,
     version: u32,
     since: Option<Markup>,
     topics: Vec<RuleTopic>,
@@ -42,9 +44,10 @@ struct PolicyPage {
     waiting: usize,
     /// Whether more may wait than were read.
     is_more: bool,
-    proposed: Vec<ProposedPolicy>,
+    proposed: Vec<ProposedPolicy<'a>>,
     form: Option<Markup>,
-    earlier: Vec<EnactedPolicy>,
+    /// The newest policies, each with what it changed in the one before it.
+    earlier: Vec<(&'a Row, Markup)>,
 }
 
 struct RuleTopic {
@@ -57,23 +60,12 @@ struct PolicySentence {
     text: String,
 }
 
-struct ProposedPolicy {
-    id: String,
+struct ProposedPolicy<'a> {
+    row: &'a Row,
     title: &'static str,
     progress: Markup,
     differences: Markup,
-    maker: String,
-    opened: Markup,
     is_to_answer: bool,
-}
-
-struct EnactedPolicy {
-    version: u32,
-    since: Markup,
-    entry: Markup,
-    /// The officer who made it stricter. `None` if a quorum approved it.
-    officer: Option<String>,
-    differences: Markup,
 }
 
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
@@ -92,6 +84,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     }
     let (topics, settings) = sentences(&context, &policy);
     let page = PolicyPage {
+        context: &context,
         version: policy.version,
         since: since.map(|since| time(since, context.now)),
         topics,
@@ -102,11 +95,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         form: context.may("propose-policy-change").then(|| value_form(&policy, "", None)),
         earlier: enacted_policies(&context, &recent)?,
     };
-    Ok(context.page("Policy", &page))
+    context.page("Policy", &page)
 }
 
 pub(super) fn charter(context: &PageContext) -> Result<CharterInForce, Failure> {
-    Ok(context.application.bus().read(|state| state.charter.in_force().cloned())?)
+    Ok(context.state(|state| state.charter.in_force().cloned())?)
 }
 
 /// The rules under their titles, and the policy's other facts.
@@ -141,35 +134,30 @@ pub(super) fn is_based_on(proposal: &Row, policy: &Policy) -> bool {
 /// The proposed policies that wait for their delay or for approvals. Empty if the person may not read proposals.
 pub(super) async fn undecided_changes(context: &PageContext) -> Result<Vec<Row>, Failure> {
     let mut rows = Vec::new();
-    if context.may("read-proposals") {
-        for state_name in ["approved", "open"] {
-            let mut filter = Filter::equals("kind", "policy-change");
-            filter.cells.push(("state", state_name.into()));
-            rows.extend(context.newest(&PROPOSALS, filter, MAX_PROPOSALS).await?);
-        }
+    for state_name in ["approved", "open"] {
+        let mut filter = Filter::equals("kind", "policy-change");
+        filter.cells.push(("state", state_name.into()));
+        rows.extend(context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?);
     }
     Ok(rows)
 }
 
 /// The changes whose approvals became void since then. They are shown, so that nobody believes that they are in force.
 async fn failed_changes(context: &PageContext, since: Timestamp) -> Result<Vec<Row>, Failure> {
-    if !context.may("read-proposals") {
-        return Ok(Vec::new());
-    }
     let filter = Filter::equals("kind", "policy-change");
-    let mut rows = context.newest(&PROPOSALS, filter, MAX_PROPOSALS).await?;
+    let mut rows = context.readable(&PROPOSALS, filter, MAX_PROPOSALS).await?;
     rows.retain(|row| {
-        row.text("state") == "burnt"
-            && row.read::<Timestamp>("changed_at").is_ok_and(|burnt_at| burnt_at >= since)
+        row.text("state") == "voided"
+            && row.read::<Timestamp>("changed_at").is_ok_and(|voided_at| voided_at >= since)
     });
     Ok(rows)
 }
 
-async fn proposed_policy(
+async fn proposed_policy<'a>(
     context: &PageContext,
-    row: &Row,
+    row: &'a Row,
     in_force: &Policy,
-) -> Result<ProposedPolicy, Failure> {
+) -> Result<ProposedPolicy<'a>, Failure> {
     let (title, progress) = match row.text("state") {
         "open" if is_based_on(row, in_force) => ("Waits for approval", plain(&agreed(row))),
         "approved" if is_based_on(row, in_force) => {
@@ -183,20 +171,19 @@ async fn proposed_policy(
         _ => ("Won’t come into force", plain(row.text("reason"))),
     };
     Ok(ProposedPolicy {
-        id: row.text("proposal").to_owned(),
+        row,
         title,
         progress,
         differences: proposal_differences(context, row).await?,
-        maker: context.person(row.text("maker")),
-        opened: ago(row.read("opened_at")?, context.now),
         is_to_answer: context.waits_for_me(row) && is_based_on(row, in_force),
     })
 }
 
 #[derive(Template)]
-#[template(ext = "html", source = "{{ warning }}{{ differences }}")]
-struct OvertakenChange {
-    warning: Markup,
+#[template(path = "policy-overtaken.html")]
+struct OvertakenChange<'a> {
+    base_version: &'a Value,
+    version: u32,
     differences: Markup,
 }
 
@@ -221,32 +208,23 @@ pub(crate) async fn proposal_differences(
     let base = recent.iter().find(|row| row.get("version") == proposal.get("policy_version"));
     let base = base.map(|row| row.read::<Policy>("policy")).transpose()?;
     let differences = base.map_or_else(|| plain(""), |base| differences(context, &base, &proposed));
-    if !["open", "approved", "burnt"].contains(&proposal.text("state")) {
+    if !["open", "approved", "voided"].contains(&proposal.text("state")) {
         return Ok(differences);
     }
-    let advice = format!(
-        "This was made from policy {}, and policy {} is in force, so approving it changes nothing. \
-         Propose it again if it is still wanted.",
-        proposal.get("policy_version"),
-        in_force.version
-    );
-    let warning = notice(Tone::Held, "Another change came first.", &advice);
-    Ok(markup(&OvertakenChange { warning, differences }))
+    let base_version = proposal.get("policy_version");
+    Ok(markup(&OvertakenChange { base_version, version: in_force.version, differences }))
 }
 
 /// What each policy changed in the one before it. `recent` begins with the newest.
-fn enacted_policies(context: &PageContext, recent: &[Row]) -> Result<Vec<EnactedPolicy>, Failure> {
+fn enacted_policies<'a>(
+    context: &PageContext,
+    recent: &'a [Row],
+) -> Result<Vec<(&'a Row, Markup)>, Failure> {
     let mut enacted = Vec::new();
     for (row, previous_row) in recent.iter().zip(recent.iter().skip(1)) {
         let policy: Policy = row.read("policy")?;
         let previous: Policy = previous_row.read("policy")?;
-        enacted.push(EnactedPolicy {
-            version: policy.version,
-            since: time(row.read("in_force_since")?, context.now),
-            entry: context.entry(row.position()),
-            officer: row.get("officer").as_str().map(|id| context.person(id)),
-            differences: differences(context, &previous, &policy),
-        });
+        enacted.push((row, differences(context, &previous, &policy)));
     }
     Ok(enacted)
 }

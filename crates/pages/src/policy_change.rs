@@ -15,7 +15,7 @@ use uuid::Uuid;
 
 use crate::{
     escape::{Markup, markup},
-    format::{duration, network_name},
+    format::{self, duration},
     frame::{Page, PageContext},
     policy::{charter, is_based_on, undecided_changes},
     policy_text::differences,
@@ -112,7 +112,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         value_form: value_form(&policy, &earlier, refused.as_ref()),
         destination_form: destination_form(&policy, &earlier, refused.as_ref()),
     };
-    Ok(context.page("Change the policy", &page).narrow())
+    Ok(context.page("Change the policy", &page)?.narrow())
 }
 
 /// The earlier edits, and then that of the form which was sent.
@@ -281,15 +281,10 @@ pub(super) fn value_form(policy: &Policy, earlier: &str, refused: Option<&Policy
 #[template(path = "destination-form.html")]
 struct DestinationForm<'a> {
     earlier: &'a str,
-    networks: Vec<NetworkOption>,
+    networks: Vec<Network>,
+    chosen: Option<Network>,
     name: &'a str,
     address: &'a str,
-}
-
-struct NetworkOption {
-    network: Network,
-    name: String,
-    is_chosen: bool,
 }
 
 /// The form that adds a destination, with the same parameters as [`value_form`].
@@ -298,19 +293,14 @@ pub(super) fn destination_form(
     earlier: &str,
     refused: Option<&PolicyEdit>,
 ) -> Markup {
-    let mut form = DestinationForm { earlier, networks: Vec::new(), name: "", address: "" };
-    let mut chosen = None;
+    // On other networks no payment would become final.
+    let networks = policy.confirmations.keys().copied().collect();
+    let mut form = DestinationForm { earlier, networks, chosen: None, name: "", address: "" };
     if let Some(PolicyEdit::AddDestination { name, network, address }) = refused {
         form.name = name;
         form.address = address;
-        chosen = Some(*network);
+        form.chosen = Some(*network);
     }
-    // On other networks no payment would become final.
-    form.networks.extend(policy.confirmations.keys().map(|&network| NetworkOption {
-        network,
-        name: network_name(network),
-        is_chosen: chosen == Some(network),
-    }));
     markup(&form)
 }
 
@@ -323,7 +313,7 @@ mod tests {
         let most = json!({ "amount": { "asset": "bitcoin/btc", "units": "100000000" } });
         let mut expected = json!({
             "id": "1-day", "scope": { "destinations": ["7 Seas"] },
-            "demand": { "velocity": { "window_s": 86_400, "per": "client", "most": most } },
+            "demand": { "velocity": { "window_s": 86_400, "per": "client", "max": most } },
         });
         let policy: Policy = serde_json::from_value(json!({
             "version": 1, "destinations": [], "rules": [expected], "confirmations": {},
@@ -333,10 +323,10 @@ mod tests {
         let rule = &policy.rules[0];
         let mut keys: Vec<_> = rule_values(rule, &policy).into_iter().map(|own| own.key).collect();
         keys.sort();
-        assert_eq!(keys, ["1-day/velocity/most", "1-day/velocity/window"]);
+        assert_eq!(keys, ["1-day/velocity/max", "1-day/velocity/window"]);
 
-        let set = |typed| with_value(rule, &policy, "1-day/velocity/most", typed);
-        expected["demand"]["velocity"]["most"]["amount"]["units"] = json!("250000000");
+        let set = |typed| with_value(rule, &policy, "1-day/velocity/max", typed);
+        expected["demand"]["velocity"]["max"]["amount"]["units"] = json!("250000000");
         assert_eq!(json!(set("2.5").unwrap()), expected);
         assert_eq!(json!(set("2.5 bitcoin/btc").unwrap()), expected);
         for wrong in ["2.5 litecoin/ltc", "1,000", "0.000000001"] {

@@ -13,7 +13,7 @@ use strongroom_domain::{
 
 use crate::{
     escape::{Markup, markup},
-    format::{short_id, with_commas},
+    format::{capitalised, short_id, with_commas},
     frame::PageContext,
 };
 
@@ -89,16 +89,10 @@ pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> 
     markup(&ChangedFacts { facts: facts.collect() })
 }
 
-pub(super) fn capitalised(text: &str) -> String {
-    let mut characters = text.chars();
-    let first = characters.next().into_iter().flat_map(char::to_uppercase);
-    first.chain(characters).collect()
-}
-
 /// Shortens the amounts in a fact of this policy, and replaces ids by the names that the person may read.
 pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> String {
     const SEPARATORS: [char; 3] = [' ', ',', ';'];
-    let currency = policy.prices.as_ref().map(|source| source.reference.to_string());
+    let currency = policy.prices.as_ref().map(|source| source.currency.to_string());
     let shortened = with_short_amounts(fact, &currency.unwrap_or_default().to_uppercase());
     let pieces = shortened.split_inclusive(SEPARATORS).map(|piece| {
         let word = piece.trim_end_matches(SEPARATORS);
@@ -121,12 +115,9 @@ pub(super) fn name_of(context: &PageContext, id: &str) -> Option<String> {
         ("read-accounts", Labelled::Account(id.parse().ok()?)),
         ("read-wallets", Labelled::Wallet(id.parse().ok()?)),
     ];
-    candidates.into_iter().find_map(|(operation, labelled)| {
-        if context.caller.clients.is_some() || !context.may(operation) {
-            return None;
-        }
-        context.application.bus().read(|state| state.labels.of(labelled).map(ToString::to_string))
-    })
+    let may_read = |operation: &str| context.caller.clients.is_none() && context.may(operation);
+    let mut readable = candidates.into_iter().filter(|(operation, _)| may_read(operation));
+    readable.find_map(|(_, labelled)| context.label(labelled))
 }
 
 /// `0.50000000 LTC (50000000 litoshi)` becomes `0.5 LTC`, and `a value of 150 minor units` becomes `1.50 USD`.

@@ -29,7 +29,7 @@ struct Entry {
     content: String,
 }
 
-pub(super) async fn files(context: PageContext) -> Page {
+pub(super) async fn files(context: PageContext) -> Result<Page, Problem> {
     context.page("Receipts", &Receipts { entry: None })
 }
 
@@ -39,14 +39,13 @@ pub(super) async fn entry(context: PageContext, Id(position): Id<u64>) -> Result
     let paging = Paging { limit: Some(1), after: Some(after), newest_first: None };
     let log_entry = context.application.events(paging, None).await?.items.into_iter().next();
     let LogEntry { time, payload, .. } = log_entry.ok_or_else(missing)?;
-    let pretty_json = serde_json::from_str::<serde_json::Value>(&payload);
     let pretty_json =
-        pretty_json.and_then(|pretty_json| serde_json::to_string_pretty(&pretty_json));
+        serde_json::from_str::<serde_json::Value>(&payload).map(|json| format!("{json:#}"));
     let entry = Entry {
         position,
         is_cosigned: position <= context.cosigned,
         time: exact_time(time.parse().unwrap_or_default(), context.now),
         content: pretty_json.unwrap_or(payload),
     };
-    Ok(context.page("Log entry", &Receipts { entry: Some(entry) }))
+    context.page("Log entry", &Receipts { entry: Some(entry) })
 }

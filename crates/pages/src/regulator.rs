@@ -1,43 +1,39 @@
 //! `/compliance/report`: this quarter so far, for regulators. The page is the report: people print it.
 
 use askama::Template;
-use strongroom_api::{application::views::People, failure::Failure, rest::Problem};
+use strongroom_api::{
+    application::views::{Checkpoint, People},
+    failure::Failure,
+    rest::Problem,
+};
 use strongroom_domain::{Timestamp, charter::Role, policy::Requirement};
-use strongroom_projections::{Filter, POLICIES, RESERVES, evidence::Log};
+use strongroom_projections::{Filter, POLICIES, RESERVES, evidence::EvidenceReport};
 
 use crate::{
-    compliance::{Exception, Results, exceptions},
+    compliance::{Exception, confirmed_clauses, exception_count, exceptions, sections},
     escape::Markup,
-    format::full_time,
+    format::{self, full_time},
     frame::{Page, PageContext},
-    overview::{AssetLine, assets, uncovered},
+    overview::{AssetTotals, asset_totals, uncovered},
+    people::has_role,
     reserves::Sealed,
 };
 
 #[derive(Template)]
 #[template(path = "regulator.html")]
-struct Report<'a> {
-    since: Markup,
-    now: Markup,
-    assets: Vec<AssetLine>,
+struct RegulatorPage<'a> {
+    context: &'a PageContext,
+    report: &'a EvidenceReport,
+    assets: Vec<AssetTotals>,
     /// The assets of which less is held than owed.
     uncovered: String,
     /// The newest proof of reserves.
     proof: Option<Sealed<'a>>,
-    results: Results<'a>,
     exceptions: Vec<Exception<'a>>,
-    /// How many exceptions the page leaves out.
-    left_out: usize,
     policy: Policy,
-    people: usize,
-    officers: usize,
-    approvers: usize,
-    /// `None` until enough witnesses have signed the log.
-    witnesses: Option<Witnesses>,
-    log: &'a Log,
-    /// Beginning and end, as programs read them.
-    period: (Timestamp, Timestamp),
-    not_covered: &'static [&'static str],
+    people: People,
+    /// The newest checkpoint. `None` until enough witnesses have signed the log.
+    checkpoint: Option<Checkpoint>,
 }
 
 /// The policy in force.
@@ -50,13 +46,6 @@ struct Policy {
     bookings: String,
 }
 
-/// Who signed the newest checkpoint.
-struct Witnesses {
-    signed: usize,
-    silent: usize,
-    entry: Markup,
-}
-
 /// The most exceptions of each control that the page shows.
 const EXCEPTIONS_SHOWN: usize = 5;
 /// The most policies that the page looks at.
@@ -67,36 +56,22 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let report = application.controls()?;
     let sealed = context.newest(&RESERVES, Filter::equals("state", "sealed"), 1).await?;
     let proof = sealed.first().map(|row| Sealed::new(&context, row)).transpose()?;
-    let people = application.people().await?;
-    let assets = assets(&context).await?;
-    let results = Results::new(&context, &report);
+    let assets = asset_totals(&context).await?;
     let controls = report.controls.iter();
     let exceptions: Vec<_> =
-        controls.flat_map(|checked| exceptions(&context, checked, EXCEPTIONS_SHOWN)).collect();
-    let witnesses = application.checkpoint_view().ok().map(|newest| Witnesses {
-        signed: newest.cosigned_by.len(),
-        silent: newest.silent.len(),
-        entry: context.entry(newest.size),
-    });
-    let page = Report {
-        since: full_time(report.period.from),
-        now: full_time(context.now),
+        controls.flat_map(|checked| exceptions(checked, EXCEPTIONS_SHOWN)).collect();
+    let page = RegulatorPage {
+        context: &context,
+        report: &report,
         uncovered: uncovered(&assets),
         assets,
-        proof: proof.map(|(proof, _)| proof),
-        left_out: results.exceptions.saturating_sub(exceptions.len()),
-        results,
+        proof,
         exceptions,
         policy: policy(&context, report.period.from).await?,
-        people: people.people.len(),
-        officers: count_people(&people, Role::Officer),
-        approvers: count_people(&people, Role::Approver),
-        witnesses,
-        log: &report.log,
-        period: (report.period.from, report.period.to),
-        not_covered: report.not_covered,
+        people: application.people().await?,
+        checkpoint: application.checkpoint_view().ok(),
     };
-    Ok(context.page("Report for regulators", &page))
+    context.page("Report for regulators", &page)
 }
 
 async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failure> {
@@ -120,6 +95,5 @@ async fn policy(context: &PageContext, from: Timestamp) -> Result<Policy, Failur
 }
 
 fn count_people(people: &People, role: Role) -> usize {
-    let has = |roles: &[String]| roles.iter().any(|role_name| role_name == role.name());
-    people.people.iter().filter(|person| has(&person.roles)).count()
+    people.people.iter().filter(|person| has_role(person, role)).count()
 }

@@ -39,7 +39,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let results =
         context.application.search(&context.caller, &LookFor { text: text.clone() }).await?;
     let results = results.into_iter().map(ResultLine::new).collect();
-    Ok(context.page("Search", &Search { text, results }))
+    context.page("Search", &Search { text, results })
 }
 
 impl ResultLine {

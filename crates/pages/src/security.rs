@@ -10,86 +10,40 @@ use strongroom_api::{
     rest::Problem,
 };
 use strongroom_commands::{signers::SignerFigures, transfer::Transfers, worker::Job as _};
-use strongroom_domain::{SignerId, Timestamp, charter::Role, labels::Labelled};
+use strongroom_domain::{SignerId, Timestamp, labels::Labelled};
 use strongroom_projections::{FREEZES, Filter, REFUSALS, Report, Row, SIGNERS};
 use uuid::Uuid;
 
 use crate::{
+    approvals::agreed,
     day::{DAY_S, DayEvent, day},
     escape::Markup,
-    format::{Tone, ago, count, duration, short_id, state_as, words},
+    format::{self, Tone, short_id, state_as, words},
     frame::{Page, PageContext},
-    freezes::{Stopped, stopped},
-    list::endpoint,
+    freezes::{Stopped, open_proposal, stopped},
 };
 
 #[derive(Template)]
 #[template(path = "security.html")]
 struct Security<'a> {
+    context: &'a PageContext,
     stops_everything: bool,
     /// The names of those whose withdrawals are stopped. Empty if all withdrawals work.
     stopped_names: String,
     /// The interruptions that `stopped` doesn't have.
     interruptions: Vec<Interruption>,
     stopped: Vec<Stopped>,
-    refusal: Option<Refusal<'a>>,
-    alarms: Vec<Alarm>,
+    /// The newest refusal of a signer, unless it is older than a day.
+    refusal: Option<&'a Row>,
+    alarms: Vec<views::Alarm>,
     /// `None` while the reports are behind the log.
     events: Option<Vec<DayEvent>>,
     /// Empty while the reports are behind the log.
-    signers: Vec<Signer>,
-    log: Option<SignedLog>,
-    is_officer: bool,
-    /// Whether the person may read the log, and all freezes and refusals.
-    can_read_history: bool,
-}
-
-/// A signer's refusal to sign for a transfer.
-struct Refusal<'a> {
-    transfer: &'a str,
-    signer: String,
-    rule: &'a str,
-    reason: &'a str,
-    at: Markup,
-}
-
-struct Alarm {
-    reason: String,
-    /// The background job, and what waits.
-    about: String,
-    action: String,
-    /// `You`, or the role of the people who can do it.
-    who: String,
-    since: Markup,
-    items: u64,
-    /// The transfer that waits, if it is one.
-    transfer: Option<String>,
-}
-
-struct Signer {
-    name: String,
-    state: Markup,
-    note: String,
-    behind: Option<Markup>,
-    /// The version and the free disk space. Empty if the signer isn't connected.
-    figures: String,
-    /// The program and the HSM that the signer last named.
-    running: String,
-}
-
-/// The newest checkpoint.
-struct SignedLog {
-    size: Markup,
-    age: String,
-    signed: usize,
-    /// The names of the witnesses that signed it, and still answer.
-    answering: Vec<String>,
-    silent: Vec<SilentWitness>,
-}
-
-struct SilentWitness {
-    name: String,
-    reason: String,
+    signers: &'a [Row],
+    in_use: Vec<&'a Row>,
+    figures: BTreeMap<SignerId, SignerFigures>,
+    /// The newest checkpoint.
+    log: Option<views::Checkpoint>,
 }
 
 /// The most rows of each report that are read.
@@ -104,22 +58,24 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let signers = signers(&context).await?;
     let events = day(&context, &refusals, &signers).await?;
     let interruptions = application.interruptions();
-    let figures = application.signer_figures();
-    let in_use = signers.iter().filter(|row| row.get("retired") != true);
+    let is_recent = |row: &&Row| {
+        row.read::<Timestamp>("refused_at").is_ok_and(|at| context.now < at.plus_seconds(DAY_S))
+    };
     let page = Security {
+        context: &context,
         stops_everything: interruptions.iter().any(|interruption| interruption.everything),
         stopped_names: stopped_names(&interruptions),
         interruptions: without_freezes(interruptions, &freezes),
         stopped: stopped(&context, &freezes, &signers).await?,
-        refusal: refusals.first().and_then(|row| refusal(&context, row)),
-        alarms: application.alarms().into_iter().map(|open| alarm(&context, open)).collect(),
+        refusal: refusals.first().filter(is_recent),
+        alarms: application.alarms(),
         events: context.behind.is_none().then_some(events),
-        signers: in_use.map(|row| signer(row, &figures)).collect(),
-        log: application.checkpoint_view().ok().map(|newest| signed_log(&newest, &signers)),
-        is_officer: context.caller.roles.contains(&Role::Officer),
-        can_read_history: context.may("read-receipt"),
+        signers: &signers,
+        in_use: signers.iter().filter(|row| row.get("retired") != true).collect(),
+        figures: application.signer_figures(),
+        log: application.checkpoint_view().ok(),
     };
-    Ok(context.page("Security", &page))
+    context.page("Security", &page)
 }
 
 /// Reads the newest rows. There are none if the person may not read them, or if the reports are behind the log.
@@ -128,10 +84,10 @@ pub(super) async fn readable_rows(
     report: &'static Report,
     filter: Filter,
 ) -> Result<Vec<Row>, Failure> {
-    if context.behind.is_some() || !context.may(endpoint(report)?.action) {
+    if context.behind.is_some() {
         return Ok(Vec::new());
     }
-    context.newest(report, filter, MAX_ROWS).await
+    context.readable(report, filter, MAX_ROWS).await
 }
 
 /// The signer's label, or the end of its id.
@@ -176,34 +132,20 @@ fn without_freezes(mut interruptions: Vec<Interruption>, freezes: &[Row]) -> Vec
     interruptions
 }
 
-/// `None` if it is older than a day.
-fn refusal<'a>(context: &PageContext, row: &'a Row) -> Option<Refusal<'a>> {
-    let at: Timestamp = row.text("refused_at").parse().ok()?;
-    (context.now < at.plus_seconds(DAY_S)).then(|| Refusal {
-        transfer: row.text("transaction"),
-        signer: signer_name(row, "signer_label"),
-        rule: row.text("rule"),
-        reason: row.text("reason"),
-        at: ago(at, context.now),
-    })
+/// Names the background job, and what waits.
+fn alarm_subject(context: &PageContext, alarm: &views::Alarm) -> String {
+    let subject = readable_subject(&alarm.subject, |id| context.label(Labelled::Signer(id)));
+    format!("{}: {subject}", words(&alarm.job))
 }
 
-fn alarm(context: &PageContext, alarm: views::Alarm) -> Alarm {
+/// `You`, or the role of the people who can end the alarm.
+fn alarm_owner(context: &PageContext, alarm: &views::Alarm) -> String {
     let is_mine = context.caller.roles.iter().any(|role| role.name() == alarm.role);
-    let is_transfer = alarm.job == Transfers::NAME && Uuid::parse_str(&alarm.subject).is_ok();
-    let subject = context.application.bus().read(|state| {
-        let label = |id| state.labels.of(Labelled::Signer(id)).map(ToString::to_string);
-        readable_subject(&alarm.subject, label)
-    });
-    Alarm {
-        about: format!("{}: {subject}", words(&alarm.job)),
-        reason: alarm.reason,
-        action: alarm.action,
-        who: if is_mine { "You".to_owned() } else { words(&alarm.role) },
-        since: ago(alarm.since.parse().unwrap_or_default(), context.now),
-        items: alarm.items,
-        transfer: is_transfer.then_some(alarm.subject),
-    }
+    if is_mine { "You".to_owned() } else { words(&alarm.role) }
+}
+
+fn is_about_transfer(alarm: &views::Alarm) -> bool {
+    alarm.job == Transfers::NAME && Uuid::parse_str(&alarm.subject).is_ok()
 }
 
 /// Replaces each id by its signer's label, or by its end. The rest stays, because two alarms about one signer can
@@ -218,13 +160,15 @@ fn readable_subject(subject: &str, signer_label: impl Fn(SignerId) -> Option<Str
     text
 }
 
-fn describe_figures(figures: &SignerFigures) -> String {
+/// The version and the free disk space. `None` if the signer isn't connected.
+fn describe_figures(row: &Row, connected: &BTreeMap<SignerId, SignerFigures>) -> Option<String> {
+    let figures = connected.get(&row.read("signer").ok()?)?;
     let version = &figures.version;
-    match figures.free_bytes.map(|bytes| bytes / 1_000_000) {
+    Some(match figures.free_bytes.map(|bytes| bytes / 1_000_000) {
         None => format!("Version {version}"),
         Some(megabytes @ ..10_000) => format!("Version {version}, {megabytes} MB free"),
         Some(megabytes) => format!("Version {version}, {} GB free", megabytes / 1_000),
-    }
+    })
 }
 
 fn describe_running(row: &Row) -> String {
@@ -240,8 +184,8 @@ fn describe_running(row: &Row) -> String {
     }
 }
 
-fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
-    let id: Option<SignerId> = row.text("signer").parse().ok();
+/// The signer's state, and the reason for it if the log has one.
+fn signer_state(row: &Row) -> (Markup, &str) {
     let behind = row.get("behind").as_u64();
     let unusable = row.get("unusable").as_array().map_or(0, Vec::len);
     let (tone, word, note) = match (row.get("quarantined_by").is_null(), behind) {
@@ -253,38 +197,25 @@ fn signer(row: &Row, figures: &BTreeMap<SignerId, SignerFigures>) -> Signer {
         (true, Some(0)) => (Tone::Paid, "Ready", ""),
         (true, Some(_)) => (Tone::Going, "Reading the log", ""),
     };
-    Signer {
-        name: signer_name(row, "label"),
-        state: state_as(tone, word),
-        note: note.to_owned(),
-        behind: behind.map(count),
-        running: describe_running(row),
-        figures: id.and_then(|id| figures.get(&id)).map(describe_figures).unwrap_or_default(),
-    }
+    (state_as(tone, word), note)
 }
 
-fn signed_log(newest: &views::Checkpoint, signers: &[Row]) -> SignedLog {
-    let name = |witness: &str| {
-        // A signer's name as a witness ends with its id.
-        let id = witness.rsplit('/').next().unwrap_or(witness);
-        let signer = signers.iter().find(|row| row.text("signer") == id);
-        signer.map_or_else(|| id.to_owned(), |row| signer_name(row, "label"))
-    };
-    // A witness that signed the newest checkpoint can have been silent since. Then it is shown only as silent.
-    let has_answered =
-        |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
-    let answering = newest.cosigned_by.iter().filter(has_answered).map(String::as_str).map(name);
-    let silent = newest
-        .silent
+fn witness_name(witness: &str, signers: &[Row]) -> String {
+    // A signer's name as a witness ends with its id.
+    let id = witness.rsplit('/').next().unwrap_or(witness);
+    let signer = signers.iter().find(|row| row.text("signer") == id);
+    signer.map_or_else(|| id.to_owned(), |row| signer_name(row, "label"))
+}
+
+/// Names the witnesses that signed the newest checkpoint, without those that have been silent since.
+fn answering_witnesses(newest: &views::Checkpoint, signers: &[Row]) -> Vec<String> {
+    let answers = |witness: &&String| newest.silent.iter().all(|silent| silent.name != **witness);
+    newest
+        .cosigned_by
         .iter()
-        .map(|silent| SilentWitness { name: name(&silent.name), reason: silent.reason.clone() });
-    SignedLog {
-        size: count(newest.size),
-        age: duration(newest.age_s),
-        signed: newest.cosigned_by.len(),
-        answering: answering.collect(),
-        silent: silent.collect(),
-    }
+        .filter(answers)
+        .map(|witness| witness_name(witness, signers))
+        .collect()
 }
 
 #[cfg(test)]

@@ -2,11 +2,17 @@
 
 use askama::Template;
 use axum::extract::State;
-use strongroom_api::{access::Method, rest::Shared, sign_in::CurrentSession};
+use strongroom_api::{
+    access::Method,
+    rest::{Problem, Shared},
+    sign_in::CurrentSession,
+};
 use strongroom_domain::{approval_key::ApprovalKey, charter::Role};
 
-use crate::address;
-use crate::frame::{Page, PageContext};
+use crate::{
+    address,
+    frame::{Page, PageContext},
+};
 
 #[derive(Template)]
 #[template(path = "sign-in.html")]
@@ -43,34 +49,31 @@ pub(super) async fn enrol(State(shared): State<Shared>) -> Page {
 
 #[derive(Template)]
 #[template(path = "keys.html")]
-struct OwnKeys {
-    person: String,
+struct OwnKeys<'a> {
+    context: &'a PageContext,
     keys: Vec<ApprovalKey>,
     /// The person's passkeys as JSON, so that a device doesn't create a second one.
     passkeys: String,
     /// Whether the charter can have an approval key of this person.
     can_sign: bool,
-    /// Whether the person may propose their new key. Otherwise somebody else must.
-    can_propose: bool,
 }
 
 pub(super) async fn keys(
     State(shared): State<Shared>,
     current: CurrentSession,
     context: PageContext,
-) -> Page {
+) -> Result<Page, Problem> {
     if current.session.method == Method::Invitation {
         let enrol = Enrol { is_guest: true, ..Enrol::new(address::start(&shared.address)) };
-        return context.page("Create your passkey", &enrol).narrow();
+        return Ok(context.page("Create your passkey", &enrol)?.narrow());
     }
     let application = &context.application;
     let caller = &context.caller;
     let keys = OwnKeys {
-        person: context.me(),
+        context: &context,
         keys: application.approval_keys(caller),
         passkeys: serde_json::to_string(&application.passkeys_to_use(caller)).unwrap_or_default(),
         can_sign: [Role::Approver, Role::Compliance].iter().any(|role| caller.roles.contains(role)),
-        can_propose: context.may("propose-people"),
     };
-    context.page("Your keys", &keys).narrow()
+    Ok(context.page("Your keys", &keys)?.narrow())
 }

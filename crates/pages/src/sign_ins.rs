@@ -3,31 +3,24 @@
 use askama::Template;
 use axum::extract::State;
 use strongroom_api::{
+    access::Session,
     application::views::{FailedCommands, RefusedRequests},
     rest::{Problem, Shared},
 };
 
 use crate::{
-    escape::Markup,
-    format::{time, words},
+    format,
     frame::{Page, PageContext},
 };
 
 #[derive(Template)]
 #[template(path = "sign-ins.html")]
-struct SignIns {
+struct SignIns<'a> {
+    context: &'a PageContext,
+    /// The person's own sessions.
     sessions: Vec<Session>,
     commands: Vec<FailedCommands>,
     requests: Vec<RefusedRequests>,
-}
-
-/// One of the person's own sessions.
-struct Session {
-    id: String,
-    method: String,
-    address: String,
-    began: Markup,
-    seen: Markup,
 }
 
 pub(super) async fn page(
@@ -36,17 +29,11 @@ pub(super) async fn page(
 ) -> Result<Page, Problem> {
     let failures = context.application.failures();
     let sessions = shared.sign_in.sessions(context.caller.person).await?;
-    let sessions = sessions.iter().map(|session| Session {
-        id: session.id.to_string(),
-        method: words(session.method.name()),
-        address: session.address.to_string(),
-        began: time(session.began_at, context.now),
-        seen: time(session.seen_at, context.now),
-    });
     let page = SignIns {
-        sessions: sessions.collect(),
+        context: &context,
+        sessions,
         commands: failures.commands,
         requests: failures.requests,
     };
-    Ok(context.page("Sign-ins", &page))
+    context.page("Sign-ins", &page)
 }

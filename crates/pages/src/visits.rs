@@ -2,7 +2,7 @@
 //! Alarms for key custodians are always about such visits, so they say what waits.
 
 use askama::Template;
-use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api::rest::Problem;
 use strongroom_commands::{transfer::Transfers, worker::Job as _};
 use strongroom_domain::charter::Role;
 use strongroom_projections::{Row, VISITS};
@@ -11,17 +11,17 @@ use crate::{
     escape::Markup,
     format::{Tone, ago, short_id, state_as, words},
     frame::{Page, PageContext},
+    list::Listing,
     security::{name_of_signer, signers},
 };
 
 #[derive(Template)]
 #[template(path = "visits.html")]
-struct Visits {
+struct Visits<'a> {
+    context: &'a PageContext,
+    listing: Listing,
     waiting: Vec<Waiting>,
-    can_record: bool,
-    filter: Markup,
-    lines: Vec<Line>,
-    next: Option<String>,
+    signers: &'a [Row],
 }
 
 /// What waits for the next visit.
@@ -34,34 +34,12 @@ struct Waiting {
     since: Markup,
 }
 
-struct Line {
-    signer: String,
-    number: u64,
-    visited: Markup,
-    custodians: String,
-    signed: usize,
-    refused: Vec<String>,
-    /// The number on the sealed bag with the signer's seed words. If it was another one at the visit before, somebody
-    /// may have opened the bag.
-    seal: Markup,
-    entry: Markup,
-}
-
 pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&VISITS, &[]).await?;
     let signers = signers(&context).await?;
-    let page = Visits {
-        waiting: waiting(&context, &signers),
-        can_record: context.may("import-visit"),
-        filter: listing.filter,
-        lines: listing
-            .rows
-            .iter()
-            .map(|row| line(&context, row, &signers))
-            .collect::<Result<_, _>>()?,
-        next: listing.next,
-    };
-    Ok(context.page("Visits", &page))
+    let waiting = waiting(&context, &signers);
+    let page = Visits { context: &context, listing, waiting, signers: &signers };
+    context.page("Visits", &page)
 }
 
 fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
@@ -83,23 +61,12 @@ fn waiting(context: &PageContext, signers: &[Row]) -> Vec<Waiting> {
     unvisited.collect()
 }
 
-fn line(context: &PageContext, row: &Row, signers: &[Row]) -> Result<Line, Failure> {
-    let custodians: Vec<String> = row.read("custodians")?;
-    let custodians: Vec<_> = custodians.iter().map(|id| context.person(id)).collect();
-    let refused = row.get("refused").as_array().into_iter().flatten();
-    let refused = refused.filter_map(|refusal| refusal.get("reason")?.as_str().map(str::to_owned));
-    let seal = row.text("seal");
-    Ok(Line {
-        signer: name_of_signer(row.text("signer"), signers),
-        number: row.read("number")?,
-        visited: ago(row.read("visited_at")?, context.now),
-        custodians: custodians.join(", "),
-        signed: row.get("signed").as_array().map_or(0, Vec::len),
-        refused: refused.collect(),
-        seal: match row.text("seal_before") {
-            "" => state_as(Tone::Paid, seal),
-            before => state_as(Tone::Held, &format!("{seal}, before {before}")),
-        },
-        entry: context.entry(row.position()),
-    })
+/// The number on the sealed bag with the signer's seed words. If it was another one at the visit before, somebody
+/// may have opened the bag.
+fn seal(visit: &Row) -> Markup {
+    let seal = visit.text("seal");
+    match visit.text("seal_before") {
+        "" => state_as(Tone::Paid, seal),
+        before => state_as(Tone::Held, &format!("{seal}, before {before}")),
+    }
 }

@@ -9,63 +9,33 @@ use strongroom_api::{
     failure::Failure,
     rest::{Id, Problem, encoded},
 };
-use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId, charter::Role};
+use strongroom_domain::{Amount, Asset, Network, Timestamp, Tokens, TransferId};
 use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
     approvals::answerer,
+    cells,
     escape::{Markup, markup},
     format::{
-        Tone, asset_name, compared_address, copyable_address, copyable_id, duration, entry,
-        exact_time, explorer_link, full_amount, name, short_id, state_as, value,
+        self, Tone, asset_name, compared_address, copyable_id, duration, entry, exact_time,
+        explorer_link, full_amount, joined, plain, short_id,
     },
     frame::{Page, PageContext},
     list::endpoint,
-    queue::Stop,
-    withdrawals::{
-        CLIENT_FROZEN, WALLET_FROZEN, covering_freezes, destination_name, is_in_progress,
-        stopping_freeze, waiting,
-    },
+    withdrawals::{destination_name, is_in_progress, stopping_freeze, waiting},
 };
 
 #[derive(Template)]
 #[template(path = "withdrawal.html")]
 struct Withdrawal<'a> {
-    id: &'a str,
-    short_id: Markup,
-    amount: Markup,
-    asset: String,
-    includes_fee: bool,
-    destination: Markup,
-    destination_name: Markup,
-    to_contract: bool,
-    known_as: &'a str,
-    /// The order's number in the accounting system, and its day. Empty if it has none.
-    reference: &'a str,
-    ordered: &'a str,
-    owners: Markup,
-    /// The fee that the network took.
-    fee: Option<Markup>,
-    fee_cap: Markup,
-    /// The end of the first sentence, such as `is paid`.
-    progress: String,
+    context: &'a PageContext,
+    row: &'a Row,
     waiting: String,
-    /// The freeze that stops it, in words.
-    freeze: Option<&'static str>,
-    /// The proposal, if this person can answer it.
-    to_answer: Option<&'a str>,
-    /// The link to the form, filled in for the same client and destination.
-    repeat: Option<String>,
     steps: Vec<Step>,
-    entries: Vec<EntryLine<'a>>,
-    stop: Option<Markup>,
+    /// The log entries about the withdrawal.
+    entries: Vec<Row>,
+    can_stop: bool,
     can_cancel: bool,
-}
-
-/// A log entry about the withdrawal.
-struct EntryLine<'a> {
-    kind: &'a str,
-    link: Markup,
 }
 
 /// A step of a payment's timeline, for `steps.html`.
@@ -79,37 +49,10 @@ pub(super) struct Step {
     pub(super) detail: Option<Markup>,
 }
 
-#[derive(Template)]
-#[template(path = "payment-owners.html")]
-struct PaymentOwners<'a> {
-    /// Moves between our wallets have none.
-    client: Option<&'a str>,
-    client_name: Markup,
-    is_client_frozen: bool,
-    wallet: &'a str,
-    wallet_name: Markup,
-    is_wallet_frozen: bool,
-}
-
-/// The facts about a transfer's or a deposit's client and wallet.
-pub(super) fn owners(context: &PageContext, row: &Row) -> Markup {
-    let freezes = covering_freezes(context, row);
-    markup(&PaymentOwners {
-        client: row.get("client").as_str(),
-        client_name: name(row.text("client_label"), row.text("client")),
-        is_client_frozen: freezes.contains(&CLIENT_FROZEN),
-        wallet: row.text("wallet"),
-        wallet_name: name(row.text("wallet_label"), row.text("wallet")),
-        is_wallet_frozen: freezes.contains(&WALLET_FROZEN),
-    })
-}
-
 /// `Ether, now 44,880 USD`. Without a current price it is only the name.
 pub(super) fn asset_and_value(context: &PageContext, amount: Amount, asset: Asset) -> String {
     match context.valuation(amount, asset) {
-        Some(cents) => {
-            format!("{}, now {} {}", asset_name(asset), value(cents), context.currency())
-        }
+        Some(cents) => format!("{}, now {}", asset_name(asset), context.with_currency(cents)),
         None => asset_name(asset),
     }
 }
@@ -184,51 +127,20 @@ fn compare_payments(
     ]
 }
 
-#[derive(Template)]
-#[template(ext = "html", source = "{{ time }} {{ entry }}")]
-struct TimeAndEntry {
-    time: Markup,
-    entry: Markup,
-}
-
 /// The result of each rule of the policy.
 #[derive(Template)]
 #[template(path = "rules.html")]
-struct Rules<'a> {
+struct Rules {
     passed: usize,
-    rules: Vec<RuleLine<'a>>,
-}
-
-struct RuleLine<'a> {
-    verdict: Markup,
-    rule: &'a str,
-    reason: &'a str,
+    verdicts: Vec<Row>,
 }
 
 /// `decision` is that of a transfer, as the log has it.
 pub(super) fn rules(decision: &Value) -> Option<Markup> {
-    let verdicts = decision.get("verdicts")?.as_array()?;
-    let has_passed = |verdict: &Value| verdict.get("passed") == Some(&Value::Bool(true));
-    let rules = verdicts.iter().map(|verdict| RuleLine {
-        verdict: if has_passed(verdict) {
-            state_as(Tone::Paid, "Passed")
-        } else {
-            state_as(Tone::Stopped, "Refused")
-        },
-        rule: text(verdict, "rule"),
-        reason: text(verdict, "reason"),
-    });
-    let passed = verdicts.iter().filter(|verdict| has_passed(verdict)).count();
-    Some(markup(&Rules { passed, rules: rules.collect() }))
-}
-
-fn text<'a>(value: &'a Value, field: &str) -> &'a str {
-    value.get(field).and_then(Value::as_str).unwrap_or_default()
-}
-
-fn list<'a>(value: &'a Value, field: &str) -> &'a [Value] {
-    let Some(Value::Array(values)) = value.get(field) else { return &[] };
-    values
+    decision.get("verdicts")?;
+    let verdicts = Row::of(decision).rows("verdicts");
+    let passed = verdicts.iter().filter(|verdict| verdict.get("passed") == true).count();
+    Some(markup(&Rules { passed, verdicts }))
 }
 
 pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result<Page, Problem> {
@@ -236,61 +148,34 @@ pub(super) async fn page(context: PageContext, Id(id): Id<TransferId>) -> Result
     let caller = &context.caller;
     let details = endpoint(&TRANSFERS)?.details;
     let item = application.item(caller, &TRANSFERS, details, id.to_string()).await?;
-    let row = item.get("transaction").and_then(Value::as_object).cloned().unwrap_or_default();
-    let row = Row(row);
-    let page = withdrawal(&context, &item, &row)?;
-    Ok(context.page("Withdrawal", &page))
-}
-
-fn withdrawal<'a>(
-    context: &PageContext,
-    item: &'a Value,
-    row: &'a Row,
-) -> Result<Withdrawal<'a>, Failure> {
-    let asset: Asset = row.read("asset")?;
-    let fee_asset = asset.network().native_asset();
-    let full = |amount: Amount, asset| full_amount(&context.tokens, amount, asset);
-    let paid: Amount = row.read("amount")?;
-    let fee: Option<Amount> = row.read("fee")?;
-    let proposal = row.get("proposal").as_str();
-    let waits_for_me = |id: &&str| context.to_answer.contains(*id);
-    let can_stop = row.text("state") == "approved" && context.caller.roles.contains(&Role::Officer);
+    let item = Row::of(&item);
+    let row = Row::of(item.get("transaction"));
+    let timeline = Timeline {
+        item: &item,
+        row: &row,
+        name: &|id| context.person(id),
+        now: context.now,
+        cosigned: context.cosigned,
+        tokens: &context.tokens,
+    };
+    let waiting = waiting(&context, &row)?;
     let is_early = ["checking", "awaiting-approval", "approved"].contains(&row.text("state"));
-    let can_repeat = !row.get("client").is_null() && context.may("request-transfer");
-    let entries = list(item, "entries")
-        .iter()
-        .map(|entry| EntryLine { kind: text(entry, "kind"), link: context.entry(position(entry)) });
-    let name_of = |id: &str| context.person(id);
-    let now = context.now;
-    let cosigned = context.cosigned;
-    let tokens = &context.tokens;
-    let timeline = Timeline { item, row, name: &name_of, now, cosigned, tokens };
-    let waiting = waiting(context, row)?;
-    Ok(Withdrawal {
-        id: row.text("transaction"),
-        short_id: copyable_id(row.text("transaction")),
-        amount: full(paid, asset),
-        asset: asset_and_value(context, paid, asset),
-        includes_fee: row.get("includes_fee") == true,
-        destination: copyable_address(row.text("destination")),
-        destination_name: destination_name(row),
-        to_contract: row.get("to_contract") == true,
-        known_as: row.text("destination_label"),
-        reference: row.text("reference"),
-        ordered: row.text("ordered"),
-        owners: owners(context, row),
-        fee: fee.map(|fee| full(fee, fee_asset)),
-        fee_cap: full(row.read("fee_cap")?, fee_asset),
-        progress: progress(row.text("state")),
-        freeze: stopping_freeze(context, row),
-        repeat: can_repeat.then(|| repeat_link(row)),
+    let page = Withdrawal {
+        context: &context,
+        row: &row,
         steps: timeline.steps(&waiting),
         waiting,
-        to_answer: proposal.filter(waits_for_me),
-        entries: entries.collect(),
-        stop: can_stop.then(|| markup(&Stop { transfer: row.text("transaction") })),
+        entries: item.rows("entries"),
+        can_stop: row.text("state") == "approved" && context.is_officer(),
         can_cancel: is_early && row.text("maker") == context.me(),
-    })
+    };
+    context.page("Withdrawal", &page)
+}
+
+/// A fee, which is in the network's coin.
+fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure> {
+    let coin = row.read::<Asset>("asset")?.network().native_asset();
+    Ok(full_amount(&context.tokens, row.read(column)?, coin))
 }
 
 fn progress(state: &str) -> String {
@@ -313,14 +198,15 @@ fn repeat_link(row: &Row) -> String {
     format!("/withdrawals/new?{}", parameters.join("&"))
 }
 
-fn position(row: &Value) -> u64 {
-    row.get("position").and_then(Value::as_u64).unwrap_or_default()
+/// Finds the row that an entry created. It is empty if there is none.
+fn row_at(rows: Vec<Row>, position: u64) -> Row {
+    rows.into_iter().find(|row| row.position() == position).unwrap_or_default()
 }
 
 /// The data from which the timeline's steps are made.
 struct Timeline<'a> {
     /// The transfer with its details, as the API returns it.
-    item: &'a Value,
+    item: &'a Row,
     row: &'a Row,
     /// What the page calls a person with this id.
     name: &'a dyn Fn(&str) -> String,
@@ -336,14 +222,14 @@ impl Step {
 
     /// Adds when the step happened, and the link to its log entry.
     pub(super) fn logged(self, time: Markup, entry: Markup) -> Self {
-        Self { at: Some(markup(&TimeAndEntry { time, entry })), ..self }
+        Self { at: Some(joined(&[time, plain(" "), entry])), ..self }
     }
 }
 
 impl Timeline<'_> {
     fn steps(&self, waiting: &str) -> Vec<Step> {
-        let entries = list(self.item, "entries").iter();
-        let mut steps: Vec<_> = entries.filter_map(|entry| self.step(entry)).collect();
+        let entries = self.item.rows("entries");
+        let mut steps: Vec<_> = entries.iter().filter_map(|entry| self.step(entry)).collect();
         if is_in_progress(self.row) {
             if !waiting.is_empty() {
                 steps.push(Step::new(Tone::Going, format!("Waiting for {waiting}"), ""));
@@ -354,11 +240,11 @@ impl Timeline<'_> {
     }
 
     /// `None` for entries that only repeat what another one says.
-    fn step(&self, logged: &Value) -> Option<Step> {
-        let at = position(logged);
-        let kind = text(logged, "kind");
+    fn step(&self, logged: &Row) -> Option<Step> {
+        let at = logged.position();
+        let kind = logged.text("kind");
         let mut step = self.step_of_kind(kind, at)?;
-        let time = exact_time(text(logged, "time").parse().unwrap_or_default(), self.now);
+        let time = exact_time(logged.text("time").parse().unwrap_or_default(), self.now);
         if kind == "transfer.requested" {
             step.detail = rules(self.row.get("decision"));
         }
@@ -374,14 +260,11 @@ impl Timeline<'_> {
     fn transaction(&self, at: u64) -> Option<Markup> {
         let newer_kinds = ["transfer.attempt-signed", "transfer.confirmed", "transfer.abandoned"];
         let is_newer =
-            |logged: &Value| position(logged) > at && newer_kinds.contains(&text(logged, "kind"));
-        if list(self.item, "entries").iter().any(is_newer) {
+            |logged: &Row| logged.position() > at && newer_kinds.contains(&logged.text("kind"));
+        if self.item.rows("entries").iter().any(is_newer) {
             return None;
         }
-        Some(transaction_line(
-            self.row.read("network").ok()?,
-            self.row.get("transaction_id").as_str()?,
-        ))
+        Some(transaction_line(self.row.read("network").ok()?, self.row.get("txid").as_str()?))
     }
 
     fn step_of_kind(&self, kind: &str, at: u64) -> Option<Step> {
@@ -431,36 +314,33 @@ impl Timeline<'_> {
 
     /// Who gave the answer that the entry records.
     fn answer(&self, at: u64, did: &str) -> String {
-        let proposal = self.item.get("proposal").unwrap_or(&Value::Null);
-        let answer = list(proposal, "answers").iter().find(|answer| position(answer) == at);
-        format!("{did} by {}", answerer(answer.unwrap_or(&Value::Null), self.name))
+        let answer = row_at(Row::of(self.item.get("proposal")).rows("answers"), at);
+        format!("{did} by {}", answerer(&answer, (self.name)(answer.text("approver"))))
     }
 
     /// Which signer refused, and why.
     fn refusal(&self, at: u64) -> Step {
-        let refusal = list(self.item, "refusals").iter().find(|refusal| position(refusal) == at);
-        let field = |name| refusal.map_or("", |refusal| text(refusal, name));
-        let title = format!("Refused by signer …{}", short_id(field("signer")));
-        let reason = format!("{} ({})", field("reason"), field("rule"));
-        let refused = refusal.and_then(|refusal| self.compare_refused(refusal));
-        Step { detail: refused, ..Step::new(Tone::Stopped, title, reason) }
+        let refusal = row_at(self.item.rows("refusals"), at);
+        let title = format!("Refused by signer …{}", short_id(refusal.text("signer")));
+        let reason = format!("{} ({})", refusal.text("reason"), refusal.text("rule"));
+        Step { detail: self.compare_refused(&refusal), ..Step::new(Tone::Stopped, title, reason) }
     }
 
     /// What the refused transaction does, beside what was approved. Only for the first refusal of an attempt, and
     /// `None` if nobody approved the transfer or the transaction can't be read.
-    fn compare_refused(&self, refusal: &Value) -> Option<Markup> {
+    fn compare_refused(&self, refusal: &Row) -> Option<Markup> {
         let row = self.row;
         let tokens = self.tokens;
         let number = refusal.get("attempt");
-        let is_same = |value: &&Value| value.get("attempt") == number;
-        let first = list(self.item, "refusals").iter().find(is_same)?;
-        if position(first) != position(refusal) || row.get("maker").is_null() {
+        let is_same = |value: &Row| value.get("attempt") == number;
+        let first = self.item.rows("refusals").into_iter().find(is_same)?;
+        if first.position() != refusal.position() || row.get("maker").is_null() {
             return None;
         }
-        let attempt = list(self.item, "attempts").iter().find(is_same)?;
+        let attempt = self.item.rows("attempts").into_iter().find(is_same)?;
         let Effect { mut payments, cost } =
-            serde_json::from_value(attempt.get("effect")?.clone()).ok()?;
-        let fee: Amount = text(attempt, "fee").parse().ok()?;
+            serde_json::from_value(attempt.get("effect").clone()).ok()?;
+        let fee: Amount = attempt.text("fee").parse().ok()?;
         let asset: Asset = row.read("asset").ok()?;
         let fee_cap: Amount = row.read("fee_cap").ok()?;
         let requested: Amount = row.read("amount").ok()?;
@@ -470,7 +350,7 @@ impl Timeline<'_> {
         // First what was approved. Other payments are then shown beside nothing.
         payments.sort_by_key(|payment| payment.to != to);
         // Cancellations and children (CPFP) must pay nobody.
-        let mut approved = (text(attempt, "purpose") == "payment").then_some(Payment {
+        let mut approved = (attempt.text("purpose") == "payment").then_some(Payment {
             asset,
             to,
             amount: expected_amount,
@@ -525,6 +405,7 @@ mod tests {
             ],
         });
         let row = Row(row.as_object().unwrap().clone());
+        let item = Row::of(&item);
         let now = time.parse().unwrap();
         let name = |id: &str| person(id, "ada");
         let tokens = Tokens::default();
@@ -569,6 +450,7 @@ mod tests {
         let refused = |item: &Value, at| {
             let now = Timestamp::EPOCH;
             let tokens = &tokens;
+            let item = &Row::of(item);
             let timeline = Timeline { item, row: &row, name: &name, now, cosigned: 0, tokens };
             timeline.refusal(at).detail.map(|shown| shown.0)
         };

@@ -2,19 +2,18 @@
 
 use askama::Template;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Timestamp, freeze::FreezeScope};
+use strongroom_domain::{Timestamp, freeze::FreezeScope};
 use strongroom_projections::{Filter, Row, TRANSFERS};
 
 use crate::{
     approvals::{agreed, missing_approvers},
     escape::Markup,
     format::{
-        Tone, ago, confirmations, duration, list_amount, name, plain, seconds_between,
-        short_address, state, state_as, value,
+        Tone, confirmations, duration, name, plain, seconds_between, short_address, state,
+        state_as, value_or_none,
     },
     frame::{Page, PageContext},
-    freezes::frozen_scopes,
-    list::ListFilter,
+    list::{ListFilter, Listing},
 };
 
 /// The states of a transfer in progress, in their order.
@@ -61,10 +60,8 @@ struct Withdrawals {
     stages: Vec<StageLink>,
     can_request: bool,
     currency: String,
-    filter: Markup,
-    is_narrowed: bool,
     lines: Vec<WithdrawalLine>,
-    next: Option<String>,
+    listing: Listing,
 }
 
 /// A link to the withdrawals in one state, because old ones aren't on the list's first page.
@@ -118,8 +115,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let listing = context.list(&TRANSFERS, FILTERS).await?;
     let states = in_progress(&context).await?;
     let open_rows = states.iter().flat_map(|stage| &stage.rows);
-    let currency = context.currency();
-    let lines = listing.rows.iter().map(|row| line(&context, row, &currency));
+    let lines = listing.rows.iter().map(|row| line(&context, row));
     let lines = lines.collect::<Result<_, _>>()?;
     let page = Withdrawals {
         open: states.iter().map(InState::withdrawals).sum(),
@@ -127,13 +123,11 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         is_more: states.iter().any(|stage| stage.is_more),
         stages: states.iter().filter_map(stage_link).collect(),
         can_request: context.may("request-transfer"),
-        currency,
-        filter: listing.filter,
-        is_narrowed: listing.is_narrowed,
+        currency: context.currency.clone(),
         lines,
-        next: listing.next,
+        listing,
     };
-    Ok(context.page("Withdrawals", &page))
+    context.page("Withdrawals", &page)
 }
 
 fn stage_link(stage: &InState) -> Option<StageLink> {
@@ -144,10 +138,7 @@ fn stage_link(stage: &InState) -> Option<StageLink> {
     (count > 0).then_some(StageLink { state: stage.name, words })
 }
 
-fn line(context: &PageContext, row: &Row, currency: &str) -> Result<WithdrawalLine, Failure> {
-    // The list is sorted by the value at the time of the request, so it shows that one.
-    let cents: Option<Amount> = row.read("value")?;
-    let is_comparable = row.text("currency").eq_ignore_ascii_case(currency);
+fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
     let freeze = stopping_freeze(context, row);
     Ok(WithdrawalLine {
         id: row.text("transaction").to_owned(),
@@ -156,8 +147,9 @@ fn line(context: &PageContext, row: &Row, currency: &str) -> Result<WithdrawalLi
             None => plain("Between our wallets"),
         },
         destination: destination_name(row),
-        amount: list_amount(&context.tokens, row.read("amount")?, row.read("asset")?),
-        value: cents.filter(|_| is_comparable).map_or_else(|| "no price".to_owned(), value),
+        amount: context.list_amount(row, "amount")?,
+        // The list is sorted by the value at the time of the request, so it shows that one.
+        value: value_or_none(context.first_value(row)),
         state: transfer_state(context, row),
         note: match (freeze, row.text("state")) {
             (Some(freeze), _) => freeze.to_owned(),
@@ -172,7 +164,7 @@ fn line(context: &PageContext, row: &Row, currency: &str) -> Result<WithdrawalLi
             }
             (None, _) => row.text("reason").to_owned(),
         },
-        requested: ago(row.read("requested_at")?, context.now),
+        requested: context.ago(row, "requested_at")?,
     })
 }
 
@@ -195,30 +187,20 @@ pub(super) fn destination_name(row: &Row) -> Markup {
     }
 }
 
-/// Finds the freezes that cover a payment's row, and says each in words. Empty if the person may not read freezes.
-pub(super) fn covering_freezes(context: &PageContext, row: &Row) -> Vec<&'static str> {
-    let sentence = |scope: &FreezeScope| match scope {
-        FreezeScope::Everything => Some("All withdrawals are frozen."),
-        FreezeScope::Client(id) => (id.to_string() == row.text("client")).then_some(CLIENT_FROZEN),
-        FreezeScope::Wallet(id) => (id.to_string() == row.text("wallet")).then_some(WALLET_FROZEN),
-        FreezeScope::Destination { network, address } => {
-            let is_paid = network.name() == row.text("network")
-                && address.as_str() == row.text("destination");
-            is_paid.then_some("The destination is frozen.")
-        }
-    };
-    frozen_scopes(context).iter().filter_map(sentence).collect()
-}
-
-pub(super) const CLIENT_FROZEN: &str = "The client is frozen.";
-pub(super) const WALLET_FROZEN: &str = "The wallet is frozen.";
-
 /// The freeze that stops a transfer, in words. No freeze stops what is signed.
 pub(super) fn stopping_freeze(context: &PageContext, row: &Row) -> Option<&'static str> {
     if !["checking", "awaiting-approval", "approved", "signing"].contains(&row.text("state")) {
         return None;
     }
-    covering_freezes(context, row).first().copied()
+    let mut scopes = vec![FreezeScope::Everything];
+    scopes.extend(row.read("client").ok().map(FreezeScope::Client));
+    scopes.extend(row.read("wallet").ok().map(FreezeScope::Wallet));
+    let destination = row.read("network").ok().zip(row.read("destination").ok());
+    scopes.extend(
+        destination.map(|(network, address)| FreezeScope::Destination { network, address }),
+    );
+    let freeze = context.freezes(&scopes).into_iter().min_by_key(|freeze| freeze.scope.clone())?;
+    Some(if freeze.covers_everything() { "All withdrawals are frozen." } else { freeze.lead() })
 }
 
 /// What or whom a transfer waits for.
@@ -249,10 +231,13 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failur
 
 #[cfg(test)]
 mod tests {
-    use strongroom_domain::{Network, Tokens};
+    use strongroom_domain::{Amount, Network, Tokens};
 
     use super::*;
-    use crate::escape::markup;
+    use crate::{
+        escape::markup,
+        format::{ago, list_amount},
+    };
 
     #[test]
     fn hostile_texts_stay_texts() {
@@ -278,10 +263,13 @@ mod tests {
             stages: Vec::new(),
             can_request: false,
             currency: "<i>".to_owned(),
-            filter: plain(""),
-            is_narrowed: false,
             lines: lines.map(line).into(),
-            next: None,
+            listing: Listing {
+                rows: Vec::new(),
+                filter: plain(""),
+                is_narrowed: false,
+                next: None,
+            },
         });
         assert!(page.0.contains("<b>1 withdrawal</b> is in progress."));
         assert!(page.0.contains("&lt;script&gt;alert(1)&lt;/script&gt;"));

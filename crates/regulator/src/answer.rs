@@ -22,14 +22,12 @@ pub(crate) fn write(
     sql: &str,
     position: Option<u64>,
 ) -> Result<(), Finding> {
-    let Database { runtime, db } = database;
-    let [size, root, until, age, trouble] =
-        runtime.block_on(begin(db, position)).map_err(|error| failed(&error))?;
+    let [size, root, until, age, trouble] = database.run(async |db| begin(db, position).await)?;
     note(&format!("{size} entries of the log, root {root}, complete until {until} ({age} ago)"));
     if !trouble.is_empty() {
         note(&format!("NOTHING NEW IS READ: {trouble}"));
     }
-    runtime.block_on(copy(db, sql))
+    database.runtime.block_on(copy(&mut database.db, sql))
 }
 
 /// Begins a transaction in which all views answer for this entry, because they read the setting `strongroom.at`.
@@ -41,8 +39,7 @@ async fn begin(db: &mut PgConnection, position: Option<u64>) -> Result<[String; 
     set.bind(position).execute(&mut *db).await?;
     let status: (String, String, String, String, String) =
         sqlx::query_as(STATUS).fetch_one(db).await?;
-    let (size, root, until, age, trouble) = status;
-    Ok([size, root, until, age, trouble])
+    Ok(status.into())
 }
 
 async fn copy(db: &mut PgConnection, sql: &str) -> Result<(), Finding> {

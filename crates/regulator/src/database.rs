@@ -3,14 +3,15 @@
 //! Reports can be read as they were after any entry. So a row that changes isn't overwritten: each of its versions says
 //! `since` which entry it is true, and `until` which one.
 
-use crate::{schema, unreadable};
+use crate::schema;
 use sqlx::{
-    AssertSqlSafe, ConnectOptions as _, Connection as _, Row as _,
-    postgres::{PgConnectOptions, PgConnection},
+    AssertSqlSafe, ConnectOptions as _, Connection as _, Postgres, Row as _,
+    postgres::{PgArguments, PgConnectOptions, PgConnection},
+    query::Query,
 };
-use std::{cmp::Reverse, collections::BTreeMap};
+use std::collections::BTreeMap;
 use strongroom_domain::Digest;
-use strongroom_ledger::{TreeHead, WitnessPolicy, WitnessedCheckpoint};
+use strongroom_ledger::TreeHead;
 use strongroom_projections::{Change, FORMAT, Row};
 use strongroom_replay::Finding;
 use tokio::runtime::Runtime;
@@ -61,7 +62,7 @@ pub(crate) fn integer(number: u64) -> i64 {
 }
 
 pub(crate) fn failed(error: &sqlx::Error) -> Finding {
-    unreadable(format!("the database: {error}"))
+    Finding::unreadable(format!("the database: {error}"))
 }
 
 impl Batch {
@@ -109,7 +110,8 @@ impl Database {
     /// Connects as somebody who can only read.
     pub(crate) fn reader(url: &str) -> Result<Self, Finding> {
         let mut this = Self::connect(url)?;
-        this.runtime.block_on(become_analyst(&mut this.db)).map_err(|error| failed(&error))?;
+        let sql = "SET ROLE strongroom_analyst; SET default_transaction_read_only = on";
+        this.run(async |db| sqlx::raw_sql(sql).execute(db).await)?;
         Ok(this)
     }
 
@@ -119,21 +121,20 @@ impl Database {
         // Another build can have other reports, so it needs another database.
         let schema = schema::schema();
         let format = Digest::tagged("regulator", &[&schema, &FORMAT.to_string()]).to_string();
-        let opened = this.runtime.block_on(open(&mut this.db, schema, &format));
-        match opened.map_err(|error| failed(&error))? {
+        match this.run(async |db| open(db, schema, &format).await)? {
             None => Ok(this),
-            Some(refused) => Err(unreadable(format!("the database {refused}"))),
+            Some(refused) => Err(Finding::unreadable(format!("the database {refused}"))),
         }
     }
 
     fn connect(url: &str) -> Result<Self, Finding> {
         // Everybody on this machine can read the arguments of a program.
         let parsed = reqwest::Url::parse(url)
-            .map_err(|error| unreadable(format!("--database isn't a URL: {error}")))?;
+            .map_err(|error| Finding::unreadable(format!("--database isn't a URL: {error}")))?;
         let mut names = parsed.query_pairs().map(|(name, _)| name.to_lowercase());
         if parsed.password().is_some() || names.any(|name| name.contains("password")) {
             let message = "--database can't contain a password: put it into ~/.pgpass (mode 0600)";
-            return Err(unreadable(message.to_owned()));
+            return Err(Finding::unreadable(message));
         }
         let options: PgConnectOptions = url.parse().map_err(|error| failed(&error))?;
         let options = options
@@ -141,85 +142,36 @@ impl Database {
             .options([(DIRECT, "on")])
             .disable_statement_logging();
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| unreadable(error.to_string()))?;
+        let runtime = runtime.map_err(Finding::unreadable)?;
         let db = runtime.block_on(connect(&options))?;
         Ok(Self { db, runtime })
+    }
+
+    /// Waits for work on the connection.
+    pub(crate) fn run<T>(
+        &mut self,
+        work: impl AsyncFnOnce(&mut PgConnection) -> sqlx::Result<T>,
+    ) -> Result<T, Finding> {
+        self.runtime.block_on(work(&mut self.db)).map_err(|error| failed(&error))
+    }
+
+    pub(crate) fn execute(
+        &mut self,
+        query: Query<'_, Postgres, PgArguments>,
+    ) -> Result<(), Finding> {
+        self.run(async |db| query.execute(db).await).map(drop)
     }
 
     /// Reads at most `limit` entries after a position, each with its payload.
     pub(crate) fn entries(
         &mut self,
         after: u64,
-        limit: usize,
+        limit: u64,
     ) -> Result<Vec<(String, String)>, Finding> {
         let sql = "SELECT entry, payload FROM log.entries WHERE position > $1
                    ORDER BY position LIMIT $2";
-        let limit = i64::try_from(limit).unwrap_or(i64::MAX);
-        let query = sqlx::query_as(sql).bind(integer(after)).bind(limit).fetch_all(&mut self.db);
-        self.runtime.block_on(query).map_err(|error| failed(&error))
-    }
-
-    /// The root of the tree over the first `size` entries, if they are stored.
-    pub(crate) fn root(&mut self, size: u64) -> Result<Option<Digest>, Finding> {
-        let sql = "SELECT root FROM log.entries WHERE position = $1";
-        let query = sqlx::query_as(sql).bind(integer(size)).fetch_optional(&mut self.db);
-        let row: Result<Option<(Vec<u8>,)>, _> = self.runtime.block_on(query);
-        let root = row.map_err(|error| failed(&error))?;
-        Ok(root.and_then(|(root,)| root.try_into().ok()).map(Digest))
-    }
-
-    pub(crate) fn store(&mut self, batch: Batch) -> Result<(), Finding> {
-        self.runtime.block_on(store(&mut self.db, batch)).map_err(|error| failed(&error))
-    }
-
-    /// Stores a witnessed checkpoint, with the policy that names its witnesses.
-    pub(crate) fn witnessed(
-        &mut self,
-        checkpoint: &WitnessedCheckpoint,
-        policy: &WitnessPolicy,
-    ) -> Result<(), Finding> {
-        let head = checkpoint.head();
-        let names = checkpoint.cosigners().iter().map(|cosigner| cosigner.name.to_string());
-        let mut times: Vec<u64> =
-            checkpoint.cosigners().iter().map(|cosigner| cosigner.at).collect();
-        times.sort_unstable_by_key(|at| Reverse(*at));
-        // More than half of the witnesses have signed at this time or later.
-        let signed_at = times.get(policy.witnesses().len() / 2).copied().unwrap_or_default();
-        let stored = sqlx::query(
-            "INSERT INTO log.checkpoints AS known (size, root, note, policy, witnesses, signed_at)
-             VALUES ($1, $2, $3, $4, $5, to_timestamp($6)) ON CONFLICT (size, root)
-             DO UPDATE SET signed_at = greatest(known.signed_at, excluded.signed_at)",
-        )
-        .bind(integer(head.size))
-        .bind(head.root.as_bytes().as_slice())
-        .bind(checkpoint.note().to_string())
-        .bind(policy.to_string())
-        .bind(names.collect::<Vec<_>>())
-        .bind(integer(signed_at))
-        .execute(&mut self.db);
-        self.runtime.block_on(stored).map(drop).map_err(|error| failed(&error))
-    }
-
-    /// Records that the institution has just shown the log that is here, and nothing after it.
-    pub(crate) fn confirmed(&mut self) -> Result<(), Finding> {
-        let sql = "UPDATE log.contact SET confirmed_at = now(), trouble = NULL, since = NULL";
-        let stored = sqlx::query(sql).execute(&mut self.db);
-        self.runtime.block_on(stored).map(drop).map_err(|error| failed(&error))
-    }
-
-    /// Records that nothing is wrong with an export. It can't show that there is no newer entry, so this isn't a
-    /// confirmation.
-    pub(crate) fn clear_trouble(&mut self) -> Result<(), Finding> {
-        let sql = "UPDATE log.contact SET trouble = NULL, since = NULL";
-        let stored = sqlx::query(sql).execute(&mut self.db);
-        self.runtime.block_on(stored).map(drop).map_err(|error| failed(&error))
-    }
-
-    /// Records why nothing new can be read.
-    pub(crate) fn record_trouble(&mut self, trouble: &str) -> Result<(), Finding> {
-        let sql = "UPDATE log.contact SET trouble = $1, since = coalesce(since, now())";
-        let stored = sqlx::query(sql).bind(trouble).execute(&mut self.db);
-        self.runtime.block_on(stored).map(drop).map_err(|error| failed(&error))
+        let query = sqlx::query_as(sql).bind(integer(after)).bind(integer(limit));
+        self.run(async |db| query.fetch_all(db).await)
     }
 }
 
@@ -227,7 +179,7 @@ impl Database {
 async fn connect(options: &PgConnectOptions) -> Result<PgConnection, Finding> {
     let pooled = || {
         let reason = "--database must lead to PostgreSQL itself, not to a pooler such as PgBouncer";
-        unreadable(reason.to_owned())
+        Finding::unreadable(reason)
     };
     let connected = PgConnection::connect_with(options).await;
     let mut db = connected.map_err(|error| {
@@ -241,12 +193,6 @@ async fn connect(options: &PgConnectOptions) -> Result<PgConnection, Finding> {
     Ok(db)
 }
 
-async fn become_analyst(db: &mut PgConnection) -> Result<(), sqlx::Error> {
-    let sql = "SET ROLE strongroom_analyst; SET default_transaction_read_only = on";
-    sqlx::raw_sql(sql).execute(db).await?;
-    Ok(())
-}
-
 /// Returns a reason if the database can't be used. Locks first, so that two processes can't fill an empty one together.
 /// After a crash there are either all tables or none.
 async fn open(
@@ -254,16 +200,16 @@ async fn open(
     schema: String,
     format: &str,
 ) -> Result<Option<&'static str>, sqlx::Error> {
-    let (is_free,): (bool,) = sqlx::query_as(LOCK).fetch_one(&mut *db).await?;
+    let is_free: bool = sqlx::query_scalar(LOCK).fetch_one(&mut *db).await?;
     if !is_free {
         return Ok(Some("is being written to by another strongroom-regulator"));
     }
     let has_schema = "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'log')";
-    let (is_filled,): (bool,) = sqlx::query_as(has_schema).fetch_one(&mut *db).await?;
+    let is_filled: bool = sqlx::query_scalar(has_schema).fetch_one(&mut *db).await?;
     if is_filled {
-        let stored_format: Option<(String,)> =
-            sqlx::query_as("SELECT format FROM log.format").fetch_optional(&mut *db).await?;
-        let is_same = stored_format.is_some_and(|(stored_format,)| stored_format == format);
+        let stored_format: Option<String> =
+            sqlx::query_scalar("SELECT format FROM log.format").fetch_optional(&mut *db).await?;
+        let is_same = stored_format.as_deref() == Some(format);
         let other =
             "was filled by another version of this program: create a new one, and fill it again";
         return Ok((!is_same).then_some(other));
@@ -279,7 +225,7 @@ async fn open(
 }
 
 /// Stores everything or nothing, so that the reports agree with the entries, also after a crash.
-async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sqlx::Error> {
+pub(crate) async fn store(db: &mut PgConnection, batch: Batch) -> Result<(), sqlx::Error> {
     let mut transaction = db.begin().await?;
     sqlx::query(
         "INSERT INTO log.entries

@@ -18,7 +18,7 @@ use std::{
     process::ExitCode,
 };
 use strongroom_domain::{AccountId, Digest};
-use strongroom_replay::{Fault, Finding, Source};
+use strongroom_replay::{Finding, Source};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
 use strongroom_verified_log::{Client, Follower, Identity};
 use uuid::Uuid;
@@ -27,7 +27,7 @@ use uuid::Uuid;
 ///
 /// Exit codes are those of strongroom-replay.
 #[derive(Parser)]
-#[command(name = "strongroom-regulator", version)]
+#[command(name = "strongroom-regulator", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 struct Cli {
     #[command(subcommand)]
     command: Command,
@@ -94,9 +94,8 @@ struct Login {
 
 impl Login {
     fn open(&self) -> Result<Client, Finding> {
-        let token = read_secret_text(&self.token_file);
-        let token = token.map_err(|error| unreadable(error.to_string()))?;
-        Client::new(&self.server, Identity::Token(token)).map_err(unreadable)
+        let token = read_secret_text(&self.token_file).map_err(Finding::unreadable)?;
+        Client::new(&self.server, Identity::Token(token)).map_err(Finding::unreadable)
     }
 }
 
@@ -127,7 +126,7 @@ impl Command {
     fn run(self) -> Result<(), Finding> {
         match self {
             Self::Follow { login, log } => {
-                outlive_terminal().map_err(|error| unreadable(error.to_string()))?;
+                outlive_terminal().map_err(Finding::unreadable)?;
                 let server = login.open()?;
                 let mut follower = log.open()?;
                 note(&format!("{} entries are verified; following the server", follower.size()));
@@ -135,9 +134,7 @@ impl Command {
                 Err(follower.follow(&server, note))
             }
             Self::Read { export, checkpoint, log } => {
-                let source = Source::open(&export, None);
-                let source =
-                    source.map_err(|error| Finding::of(error.fault(), error.to_string()))?;
+                let source = Source::open(&export, None)?;
                 let mut follower = log.open()?;
                 let new = follower.read(source, checkpoint.as_deref())?;
                 let size = follower.size();
@@ -162,31 +159,27 @@ impl Command {
 /// Returns the position of the entry that records the question.
 fn ask_name(server: &Client, account: AccountId, reason: &str) -> Result<u64, Finding> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| unreadable(error.to_string()))?;
+    let runtime = runtime.map_err(Finding::unreadable)?;
     let path = format!("/api/v1/accounts/{account}/name-requests");
     let idempotency_key = Uuid::now_v7().to_string();
     let body = json!({ "reason": reason });
     let recorded = runtime.block_on(server.post(&path, &idempotency_key, &body));
-    let recorded = recorded.map_err(|error| unreadable(error.to_string()))?;
+    let recorded = recorded.map_err(Finding::unreadable)?;
     let position = recorded.get("position").and_then(Value::as_u64);
-    position.ok_or_else(|| unreadable("the server didn't say where it is recorded".to_owned()))
+    position.ok_or_else(|| Finding::unreadable("the server didn't say where it is recorded"))
 }
 
 /// Writes a part of the answer.
 fn say(text: &[u8]) -> Result<(), Finding> {
     let written = io::stdout().write_all(text);
-    written.map_err(|error| unreadable(format!("standard output can't be written: {error}")))
+    written
+        .map_err(|error| Finding::unreadable(format!("standard output can't be written: {error}")))
 }
 
 /// Prints a message for the operator.
 fn note(text: &str) {
     // If nobody listens, the exit code still says how it ended.
     let _ = writeln!(io::stderr(), "{text}");
-}
-
-/// An error that another attempt or configuration may solve.
-fn unreadable(message: String) -> Finding {
-    Finding::of(Fault::Unreadable, message)
 }
 
 fn main() -> ExitCode {

@@ -3,7 +3,7 @@
 //! The proof that the log contains an entry is put together from *tiles*: up to 256 neighbouring hashes of a level of
 //! the Merkle tree. Those of the lowest level are hashes of entries.
 
-use crate::database::{Database, failed, integer};
+use crate::database::{Database, integer};
 use strongroom_ledger::{
     Digest, NoteError, PolicyTextError, Receipt, Tile, Tiles, WitnessPolicy, leaf_hash,
     tree::{TILE_WIDTH, inclusion_tiles, prove_inclusion},
@@ -24,11 +24,12 @@ pub(crate) fn of(database: &mut Database, position: u64) -> Result<Receipt, Find
     let unknown = || missing("the database has no such entry");
     let index = position.checked_sub(1).ok_or_else(unknown)?;
     let (entry, payload) = database.entries(index, 1)?.pop().ok_or_else(unknown)?;
-    let Some((size, note, policy)) = database.checkpoint(position)? else {
-        return Err(missing(
-            "no checkpoint covers the entry yet: `follow` a server, or `read` one",
-        ));
-    };
+    let query = sqlx::query_as(CHECKPOINT).bind(integer(position));
+    let checkpoint: Option<(i64, String, String)> =
+        database.run(async |db| query.fetch_optional(db).await)?;
+    let advice = "no checkpoint covers the entry yet: `follow` a server, or `read` one";
+    let (size, note, policy) = checkpoint.ok_or_else(|| missing(advice))?;
+    let size = size.unsigned_abs();
     let mut tiles = Tiles::new();
     for tile in inclusion_tiles(index, size) {
         tiles.insert(tile, database.tile(tile)?);
@@ -43,13 +44,6 @@ pub(crate) fn of(database: &mut Database, position: u64) -> Result<Receipt, Find
 }
 
 impl Database {
-    fn checkpoint(&mut self, position: u64) -> Result<Option<(u64, String, String)>, Finding> {
-        let query = sqlx::query_as(CHECKPOINT).bind(integer(position)).fetch_optional(&mut self.db);
-        let row: Result<Option<(i64, String, String)>, _> = self.runtime.block_on(query);
-        let row = row.map_err(|error| failed(&error))?;
-        Ok(row.map(|(size, note, policy)| (size.unsigned_abs(), note, policy)))
-    }
-
     fn tile(&mut self, tile: Tile) -> Result<Vec<Digest>, Finding> {
         let first = tile.index.saturating_mul(TILE_WIDTH.into());
         if tile.level == 0 {
@@ -57,13 +51,11 @@ impl Database {
             return Ok(entries.iter().map(|(entry, _)| leaf_hash(entry.as_bytes())).collect());
         }
         let end = first.saturating_add(tile.width.into());
-        let query = sqlx::query_as(SUBTREES)
+        let query = sqlx::query_scalar(SUBTREES)
             .bind(i16::from(tile.level))
             .bind(integer(first))
-            .bind(integer(end))
-            .fetch_all(&mut self.db);
-        let rows: Result<Vec<(Vec<u8>,)>, _> = self.runtime.block_on(query);
-        let hashes = rows.map_err(|error| failed(&error))?.into_iter();
-        Ok(hashes.filter_map(|(hash,)| hash.try_into().ok().map(Digest)).collect())
+            .bind(integer(end));
+        let hashes: Vec<Vec<u8>> = self.run(async |db| query.fetch_all(db).await)?;
+        Ok(hashes.into_iter().filter_map(|hash| hash.try_into().ok().map(Digest)).collect())
     }
 }

@@ -3,11 +3,8 @@
 //! When they are opened, the follower verifies all stored entries and adds them again. So the tree and the reports are
 //! computed anew in memory. `discard_unstored` then keeps these entries from being stored twice.
 
-use crate::{
-    database::{Batch, Database},
-    unreadable,
-};
-use std::mem;
+use crate::database::{self, Batch, Database, integer};
+use std::{cmp::Reverse, mem};
 use strongroom_domain::Digest;
 use strongroom_ledger::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::Pair, leaf_hash};
 use strongroom_projections::Changes;
@@ -15,7 +12,7 @@ use strongroom_replay::Finding;
 use strongroom_verified_log::{CopyStorage, Verified};
 
 /// How many entries to read at once.
-const BATCH: usize = 500;
+const BATCH: u64 = 500;
 
 pub(crate) struct Records {
     database: Database,
@@ -30,7 +27,7 @@ impl Records {
         Ok(Self {
             database: Database::writer(url)?,
             tree: Frontier::new(),
-            reports: Changes::new().map_err(|error| unreadable(error.to_string()))?,
+            reports: Changes::new().map_err(Finding::unreadable)?,
             batch: Batch::default(),
         })
     }
@@ -54,7 +51,7 @@ impl CopyStorage for Records {
             batch.subtree(level, number, hash);
         });
         let changes = self.reports.apply(recorded, actor);
-        for change in changes.map_err(|error| unreadable(error.to_string()))? {
+        for change in changes.map_err(Finding::unreadable)? {
             batch.change(change, position);
         }
         batch.entry(entry, payload, tree);
@@ -66,7 +63,8 @@ impl CopyStorage for Records {
     }
 
     fn store(&mut self) -> Result<(), Finding> {
-        self.database.store(mem::take(&mut self.batch))
+        let batch = mem::take(&mut self.batch);
+        self.database.run(async |db| database::store(db, batch).await)
     }
 
     fn discard_unstored(&mut self) {
@@ -74,7 +72,10 @@ impl CopyStorage for Records {
     }
 
     fn root(&mut self, size: u64) -> Result<Option<Digest>, Finding> {
-        self.database.root(size)
+        let query = sqlx::query_scalar("SELECT root FROM log.entries WHERE position = $1")
+            .bind(integer(size));
+        let root: Option<Vec<u8>> = self.database.run(async |db| query.fetch_optional(db).await)?;
+        Ok(root.and_then(|root| root.try_into().ok()).map(Digest))
     }
 
     fn witnessed(
@@ -82,18 +83,39 @@ impl CopyStorage for Records {
         checkpoint: &WitnessedCheckpoint,
         policy: &WitnessPolicy,
     ) -> Result<(), Finding> {
-        self.database.witnessed(checkpoint, policy)
+        let head = checkpoint.head();
+        let names = checkpoint.cosigners().iter().map(|cosigner| cosigner.name.to_string());
+        let mut times: Vec<u64> =
+            checkpoint.cosigners().iter().map(|cosigner| cosigner.at).collect();
+        times.sort_unstable_by_key(|at| Reverse(*at));
+        // More than half of the witnesses have signed at this time or later.
+        let signed_at = times.get(policy.witnesses().len() / 2).copied().unwrap_or_default();
+        let query = sqlx::query(
+            "INSERT INTO log.checkpoints AS known (size, root, note, policy, witnesses, signed_at)
+             VALUES ($1, $2, $3, $4, $5, to_timestamp($6)) ON CONFLICT (size, root)
+             DO UPDATE SET signed_at = greatest(known.signed_at, excluded.signed_at)",
+        )
+        .bind(integer(head.size))
+        .bind(head.root.as_bytes().as_slice())
+        .bind(checkpoint.note().to_string())
+        .bind(policy.to_string())
+        .bind(names.collect::<Vec<_>>())
+        .bind(integer(signed_at));
+        self.database.execute(query)
     }
 
     fn confirmed(&mut self) -> Result<(), Finding> {
-        self.database.confirmed()
+        let sql = "UPDATE log.contact SET confirmed_at = now(), trouble = NULL, since = NULL";
+        self.database.execute(sqlx::query(sql))
     }
 
     fn clear_trouble(&mut self) -> Result<(), Finding> {
-        self.database.clear_trouble()
+        // An export can't show that there is no newer entry, so this isn't a confirmation.
+        self.database.execute(sqlx::query("UPDATE log.contact SET trouble = NULL, since = NULL"))
     }
 
     fn record_trouble(&mut self, reason: &str) -> Result<(), Finding> {
-        self.database.record_trouble(reason)
+        let sql = "UPDATE log.contact SET trouble = $1, since = coalesce(since, now())";
+        self.database.execute(sqlx::query(sql).bind(reason))
     }
 }

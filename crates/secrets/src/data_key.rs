@@ -2,15 +2,12 @@
 //! it belongs to, so nobody can put one in another's place.
 
 use chacha20poly1305::{
-    XNonce,
+    KeyInit, XChaCha20Poly1305, XNonce,
     aead::{Aead, Payload},
 };
 use rand::{RngCore, rngs::OsRng};
 
-use crate::{
-    Secret,
-    kek::{DATA_KEY, cipher},
-};
+use crate::{Secret, kek::DATA_KEY};
 
 const NONCE_BYTES: usize = 24;
 
@@ -19,9 +16,7 @@ pub struct DataKey(Secret);
 
 impl DataKey {
     pub fn random() -> Self {
-        let mut key = Secret::zeroed(DATA_KEY);
-        OsRng.fill_bytes(key.expose_mut());
-        Self(key)
+        Self(Secret::random(DATA_KEY))
     }
 
     /// `None` if the key has a wrong length.
@@ -39,7 +34,7 @@ impl DataKey {
         let mut nonce = [0; NONCE_BYTES];
         OsRng.fill_bytes(&mut nonce);
         let payload = Payload { msg: content, aad: purpose };
-        let sealed = cipher(&self.0)?.encrypt(XNonce::from_slice(&nonce), payload).ok()?;
+        let sealed = self.cipher()?.encrypt(XNonce::from_slice(&nonce), payload).ok()?;
         Some([nonce.as_slice(), &sealed].concat())
     }
 
@@ -48,6 +43,10 @@ impl DataKey {
     pub fn decrypt(&self, purpose: &[u8], sealed: &[u8]) -> Option<Secret> {
         let (nonce, sealed) = sealed.split_first_chunk::<NONCE_BYTES>()?;
         let payload = Payload { msg: sealed, aad: purpose };
-        cipher(&self.0)?.decrypt(XNonce::from_slice(nonce), payload).ok().map(Secret::new)
+        self.cipher()?.decrypt(XNonce::from_slice(nonce), payload).ok().map(Secret::new)
+    }
+
+    fn cipher(&self) -> Option<XChaCha20Poly1305> {
+        XChaCha20Poly1305::new_from_slice(self.0.expose()).ok()
     }
 }

@@ -15,8 +15,8 @@ use crate::{KekKind, sealed::Salt};
 pub(crate) const NAME: &[u8; 16] = b"strongroom-seal1";
 /// A file has two slots while it moves from one key to another.
 const MAX_SLOTS: u8 = 4;
-/// The length of the cipher's authentication tag.
-const TAG_BYTES: usize = 16;
+/// The length of the nonce and of the cipher's authentication tag.
+const MIN_BODY_BYTES: usize = 24 + 16;
 
 /// The data key, encrypted with one key-encryption key.
 pub(crate) struct Slot {
@@ -33,8 +33,8 @@ pub(crate) struct Envelope<'a> {
     pub(crate) salt: Salt,
     pub(crate) context: &'a str,
     pub(crate) slots: Vec<Slot>,
-    pub(crate) nonce: [u8; 24],
-    pub(crate) ciphertext: &'a [u8],
+    /// The nonce, and the ciphertext with its tag.
+    pub(crate) body: &'a [u8],
 }
 
 impl<'a> Envelope<'a> {
@@ -58,16 +58,8 @@ impl<'a> Envelope<'a> {
             rest = after;
         }
         let (head, body) = bytes.split_at_checked(bytes.len().checked_sub(rest.len())?)?;
-        let (nonce, ciphertext) = body.split_first_chunk::<24>()?;
-        (ciphertext.len() >= TAG_BYTES).then_some(Self {
-            head,
-            purpose,
-            salt: *salt,
-            context,
-            slots,
-            nonce: *nonce,
-            ciphertext,
-        })
+        let envelope = Self { head, purpose, salt: *salt, context, slots, body };
+        (body.len() >= MIN_BODY_BYTES).then_some(envelope)
     }
 
     /// The part before the slots. `None` if the context is longer than 65535 bytes.
@@ -81,7 +73,7 @@ impl<'a> Envelope<'a> {
         let mut head = purpose;
         head.push(u8::try_from(slots.len()).ok()?);
         for Slot { kind, id, wrapped } in slots {
-            head.push(kind.code());
+            head.push(*kind as u8);
             head.extend_from_slice(id);
             head.extend_from_slice(&u16::try_from(wrapped.len()).ok()?.to_be_bytes());
             head.extend_from_slice(wrapped);

@@ -10,7 +10,6 @@ use std::{
 };
 
 use argon2::{Algorithm, Argon2, Params, Version};
-use chacha20poly1305::{KeyInit, XChaCha20Poly1305};
 use rand::{RngCore, rngs::OsRng};
 use thiserror::Error;
 
@@ -28,28 +27,15 @@ pub const DATA_KEY: usize = 32;
 /// meaning.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum KekKind {
-    Passphrase,
+    Passphrase = 1,
     /// A key in a PKCS#11 token, such as an HSM.
-    Token,
-    Vault,
+    Token = 2,
+    Vault = 3,
 }
 
 impl KekKind {
-    pub(crate) const fn code(self) -> u8 {
-        match self {
-            Self::Passphrase => 1,
-            Self::Token => 2,
-            Self::Vault => 3,
-        }
-    }
-
-    pub(crate) const fn of(code: u8) -> Option<Self> {
-        match code {
-            1 => Some(Self::Passphrase),
-            2 => Some(Self::Token),
-            3 => Some(Self::Vault),
-            _ => None,
-        }
+    pub(crate) fn of(code: u8) -> Option<Self> {
+        [Self::Passphrase, Self::Token, Self::Vault].into_iter().find(|kind| *kind as u8 == code)
     }
 
     /// The kind in words, for messages.
@@ -116,12 +102,10 @@ impl KeySource {
     }
 
     /// Slow for a passphrase (Argon2id, 64 MiB).
-    pub(crate) fn key(&self, salt: &Salt) -> Result<Kek, SealError> {
+    pub(crate) fn key(&self, salt: &Salt) -> Result<Arc<dyn KeyEncryption>, SealError> {
         match self {
-            Self::Passphrase(passphrase) => {
-                Ok(Kek::Derived(Arc::new(PassphraseKey::derive(passphrase, salt)?)))
-            }
-            Self::External(key) => Ok(Kek::External(Arc::clone(key))),
+            Self::Passphrase(passphrase) => Ok(Arc::new(PassphraseKey::derive(passphrase, salt)?)),
+            Self::External(key) => Ok(Arc::clone(key)),
         }
     }
 
@@ -130,22 +114,6 @@ impl KeySource {
         match self {
             Self::Passphrase(_) => KekKind::Passphrase.name().to_owned(),
             Self::External(key) => key.describe(),
-        }
-    }
-}
-
-/// A key-encryption key, ready for use.
-#[derive(Clone)]
-pub(crate) enum Kek {
-    Derived(Arc<PassphraseKey>),
-    External(Arc<dyn KeyEncryption>),
-}
-
-impl Kek {
-    pub(crate) fn key(&self) -> &dyn KeyEncryption {
-        match self {
-            Self::Derived(key) => key.as_ref(),
-            Self::External(key) => key.as_ref(),
         }
     }
 }
@@ -263,10 +231,7 @@ impl KeyEncryption for WrappingPassphrase {
             .split_first_chunk::<16>()
             .ok_or_else(|| WrapError::Refused("the encrypted key was cut".to_owned()))?;
         let last_key = self.last_key().clone().filter(|derived| derived.salt == *salt);
-        let derived = match last_key {
-            Some(derived) => derived,
-            None => self.derive(*salt)?,
-        };
+        let derived = last_key.map_or_else(|| self.derive(*salt), Ok)?;
         let opened = derived.key.unwrap_key(purpose, wrapped)?;
         // Only now is it certain that nobody else chose the salt, with which new keys will be encrypted.
         *self.last_key() = Some(derived);
@@ -290,11 +255,6 @@ impl DisposableKeys for WrappingPassphrase {
     fn can_destroy(&self) -> bool {
         false
     }
-}
-
-/// `None` if the key has a wrong length.
-pub(crate) fn cipher(key: &Secret) -> Option<XChaCha20Poly1305> {
-    XChaCha20Poly1305::new_from_slice(key.expose()).ok()
 }
 
 /// Adds the file and its context to the error.

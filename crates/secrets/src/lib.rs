@@ -40,6 +40,7 @@ pub mod hd;
 mod kek;
 mod memory;
 mod owner;
+mod program;
 mod refused_pin;
 mod reseal;
 mod sealed;
@@ -58,8 +59,9 @@ pub use kek::{
 };
 pub use memory::{Hardening, Memory, harden, hardening};
 pub use owner::act_as_owner_of;
+pub use program::own_program;
 pub use refused_pin::RefusedPin;
-pub use reseal::{Reseal, ResealError, Resealed};
+pub use reseal::{Reseal, Resealed};
 pub use sealed::{SealError, Sealer};
 pub use secret::{NotText, Secret, SecretText};
 pub use secret_file::{

@@ -10,14 +10,12 @@
 
 use std::{
     collections::VecDeque,
-    fs, io,
+    fs,
     path::{Path, PathBuf},
 };
 
-use thiserror::Error;
-
 use crate::{
-    Existing, KeySource, SealError, Sealer,
+    DurableFileError, Existing, KeySource, SealError, Sealer,
     envelope::Envelope,
     sealed::{MARK, parse, read},
     sync_directory,
@@ -28,16 +26,7 @@ const SUFFIX: &str = ".sealed";
 /// The ending of the names of drafts, as `write_durably` chooses them.
 const DRAFT: &str = ".draft";
 
-/// Why not all files were changed. Starting again continues with the rest.
-#[derive(Debug, Error)]
-pub enum ResealError {
-    /// Neither key decrypts the file, or it can't be written.
-    #[error(transparent)]
-    Seal(#[from] SealError),
-    #[error("cannot list {}: {source}", path.display())]
-    Io { path: PathBuf, source: io::Error },
-}
-
+/// A step, named after its result.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Resealed {
     /// Both keys decrypt this file.
@@ -48,25 +37,17 @@ pub enum Resealed {
     DraftsRemoved,
 }
 
-enum Step {
-    /// Encrypt a file again with both keys.
-    Both(PathBuf),
-    /// Encrypt a file again with the new key only.
-    New(PathBuf),
-    RemoveDrafts,
-}
-
 /// The change of a directory's key. The signer that owns the directory must not be running.
 pub struct Reseal {
     directory: PathBuf,
     both: Sealer,
     new: Sealer,
-    steps: VecDeque<Step>,
+    steps: VecDeque<Resealed>,
 }
 
 impl Reseal {
     /// Decrypts every file once with either key, before anything is changed.
-    pub fn begin(directory: &Path, from: &KeySource, to: &KeySource) -> Result<Self, ResealError> {
+    pub fn begin(directory: &Path, from: &KeySource, to: &KeySource) -> Result<Self, SealError> {
         let mark = directory.join(MARK);
         let salt = parse(&mark, &read(&mark)?)?.salt;
         let old = from.key(&salt)?;
@@ -75,10 +56,10 @@ impl Reseal {
         let both = Sealer::with(salt, vec![old, new]);
         let files = sealed_files(directory)?;
         // The mark comes last, so the new key opens the directory only when it decrypts every file.
-        let first = files.iter().cloned().map(Step::Both);
+        let first = files.iter().cloned().map(Resealed::UnderBoth);
         // The mark comes first, so the old key doesn't open the directory when it decrypts only some files.
-        let second = files.iter().rev().cloned().map(Step::New);
-        let steps = first.chain(second).chain([Step::RemoveDrafts]).collect();
+        let second = files.iter().rev().cloned().map(Resealed::UnderNew);
+        let steps = first.chain(second).chain([Resealed::DraftsRemoved]).collect();
         let resealing = Self { directory: directory.to_owned(), both, new: new_only, steps };
         for file in &files {
             let bytes = read(file)?;
@@ -88,27 +69,26 @@ impl Reseal {
     }
 
     /// Does the next step durably. `None` if all is done.
-    pub fn step(&mut self) -> Option<Result<Resealed, ResealError>> {
+    pub fn step(&mut self) -> Option<Result<Resealed, SealError>> {
         let step = self.steps.pop_front()?;
-        Some(match step {
-            Step::Both(path) => {
-                self.rewrite(&path, &self.both, 2).map(|()| Resealed::UnderBoth(path))
-            }
-            Step::New(path) => self.rewrite(&path, &self.new, 1).map(|()| Resealed::UnderNew(path)),
-            Step::RemoveDrafts => self.remove_drafts().map(|()| Resealed::DraftsRemoved),
-        })
+        let result = match &step {
+            Resealed::UnderBoth(path) => self.rewrite(path, &self.both, 2),
+            Resealed::UnderNew(path) => self.rewrite(path, &self.new, 1),
+            Resealed::DraftsRemoved => self.remove_drafts(),
+        };
+        Some(result.map(|()| step))
     }
 
     /// Does the steps after which both keys decrypt all files.
-    pub fn share(&mut self) -> Result<(), ResealError> {
-        while matches!(self.steps.front(), Some(Step::Both(_))) {
+    pub fn share(&mut self) -> Result<(), SealError> {
+        while matches!(self.steps.front(), Some(Resealed::UnderBoth(_))) {
             self.step().transpose()?;
         }
         Ok(())
     }
 
     /// Does all remaining steps, and returns the number of files.
-    pub fn finish(mut self) -> Result<usize, ResealError> {
+    pub fn finish(mut self) -> Result<usize, SealError> {
         let mut files = 0_usize;
         while let Some(done) = self.step() {
             if matches!(done?, Resealed::UnderNew(_)) {
@@ -120,13 +100,13 @@ impl Reseal {
 
     /// Encrypts a file again with `sealer`, unless the new key already decrypts it and it has at
     /// most `slots` slots.
-    fn rewrite(&self, path: &Path, sealer: &Sealer, slots: usize) -> Result<(), ResealError> {
+    fn rewrite(&self, path: &Path, sealer: &Sealer, slots: usize) -> Result<(), SealError> {
         let bytes = read(path)?;
         let Envelope { context, slots: old_slots, .. } = parse(path, &bytes)?;
         if old_slots.len() <= slots {
             match self.new.open_bytes(path, &bytes, context) {
                 Ok(_) => return Ok(()),
-                Err(error) if error.is_unavailable() => return Err(error.into()),
+                Err(error) if error.is_unavailable() => return Err(error),
                 Err(_only_old_key_decrypts) => {}
             }
         }
@@ -134,26 +114,23 @@ impl Reseal {
         sealer.seal_file(path, context, secret.expose(), Existing::Replace)?;
         // Read the file again, to be sure that it was written correctly.
         let written = self.new.open_file(path, context)?;
-        if written == secret {
-            Ok(())
-        } else {
-            Err(SealError::Malformed { path: path.to_owned() }.into())
-        }
+        if written == secret { Ok(()) } else { Err(SealError::Malformed { path: path.to_owned() }) }
     }
 
-    fn remove_drafts(&self) -> Result<(), ResealError> {
-        let io_error = |source| ResealError::Io { path: self.directory.clone(), source };
+    fn remove_drafts(&self) -> Result<(), SealError> {
+        let step = "remove the drafts in";
+        let io_error = |source| DurableFileError::Io { step, path: self.directory.clone(), source };
         for name in names(&self.directory)? {
             if name.starts_with('.') && name.ends_with(DRAFT) {
                 fs::remove_file(self.directory.join(name)).map_err(io_error)?;
             }
         }
-        sync_directory(&self.directory).map_err(io_error)
+        Ok(sync_directory(&self.directory).map_err(io_error)?)
     }
 }
 
 /// Lists the encrypted files. The mark comes last.
-fn sealed_files(directory: &Path) -> Result<Vec<PathBuf>, ResealError> {
+fn sealed_files(directory: &Path) -> Result<Vec<PathBuf>, SealError> {
     let mut files: Vec<_> =
         names(directory)?.into_iter().filter(|name| name.ends_with(SUFFIX)).collect();
     files.sort_unstable();
@@ -161,8 +138,8 @@ fn sealed_files(directory: &Path) -> Result<Vec<PathBuf>, ResealError> {
     Ok(files.into_iter().map(|name| directory.join(name)).collect())
 }
 
-fn names(directory: &Path) -> Result<Vec<String>, ResealError> {
-    let io_error = |source| ResealError::Io { path: directory.to_owned(), source };
+fn names(directory: &Path) -> Result<Vec<String>, SealError> {
+    let io_error = |source| SealError::Io { path: directory.to_owned(), source };
     let mut names = Vec::new();
     for entry in fs::read_dir(directory).map_err(io_error)? {
         if let Ok(name) = entry.map_err(io_error)?.file_name().into_string() {

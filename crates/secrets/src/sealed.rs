@@ -5,19 +5,16 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
-use chacha20poly1305::{
-    XNonce,
-    aead::{Aead, Payload},
-};
 use rand::{RngCore, rngs::OsRng};
 use thiserror::Error;
 
 use crate::{
-    DurableFileError, Existing, KeySource, PrivateFolderError, Secret,
+    DataKey, DurableFileError, Existing, KeyEncryption, KeySource, PrivateFolderError, Secret,
     envelope::{Envelope, Slot},
-    kek::{DATA_KEY, Kek, cipher, seal_error},
+    kek::seal_error,
     make_private_folder,
     secret_file::check_private_folder,
     write_durably,
@@ -82,7 +79,7 @@ impl SealError {
 pub struct Sealer {
     salt: Salt,
     /// All of them encrypt a file, and any of them decrypts it. There is a second one only while files move to it.
-    keys: Vec<Kek>,
+    keys: Vec<Arc<dyn KeyEncryption>>,
 }
 
 impl Sealer {
@@ -127,7 +124,7 @@ impl Sealer {
         Ok(sealer)
     }
 
-    pub(crate) fn with(salt: Salt, keys: Vec<Kek>) -> Self {
+    pub(crate) fn with(salt: Salt, keys: Vec<Arc<dyn KeyEncryption>>) -> Self {
         Self { salt, keys }
     }
 
@@ -164,25 +161,17 @@ impl Sealer {
     fn sealed(&self, path: &Path, context: &str, secret: &[u8]) -> Result<Vec<u8>, SealError> {
         let impossible = || SealError::Encryption(secret.len());
         let purpose = Envelope::purpose(&self.salt, context).ok_or_else(impossible)?;
-        let mut data_key = Secret::zeroed(DATA_KEY);
-        OsRng.fill_bytes(data_key.expose_mut());
+        let data_key = DataKey::random();
         let mut slots = Vec::with_capacity(self.keys.len());
-        for kek in &self.keys {
-            let key = kek.key();
-            let wrapped =
-                key.wrap(&purpose, &data_key).map_err(|error| seal_error(path, context, error))?;
+        for key in &self.keys {
+            let wrapped = key
+                .wrap(&purpose, data_key.secret())
+                .map_err(|error| seal_error(path, context, error))?;
             slots.push(Slot { kind: key.kind(), id: key.id(), wrapped });
         }
         let head = Envelope::head(purpose, &slots).ok_or_else(impossible)?;
-        let mut nonce = [0; 24];
-        OsRng.fill_bytes(&mut nonce);
-        let ciphertext = cipher(&data_key)
-            .and_then(|cipher| {
-                let payload = Payload { msg: secret, aad: &head };
-                cipher.encrypt(XNonce::from_slice(&nonce), payload).ok()
-            })
-            .ok_or_else(impossible)?;
-        Ok([head.as_slice(), &nonce, &ciphertext].concat())
+        let body = data_key.encrypt(&head, secret).ok_or_else(impossible)?;
+        Ok([head, body].concat())
     }
 
     pub(crate) fn open_bytes(
@@ -201,17 +190,14 @@ impl Sealer {
             return Err(refused(path, context, &format!("its context is \"{other_context}\"")));
         }
         let data_key = self.data_key(path, &sealed)?;
-        let payload = Payload { msg: sealed.ciphertext, aad: sealed.head };
-        cipher(&data_key)
-            .and_then(|cipher| cipher.decrypt(XNonce::from_slice(&sealed.nonce), payload).ok())
-            .map(Secret::new)
+        DataKey::new(data_key)
+            .and_then(|key| key.decrypt(sealed.head, sealed.body))
             .ok_or_else(|| refused(path, context, "its data key belongs to another file"))
     }
 
     fn data_key(&self, path: &Path, sealed: &Envelope<'_>) -> Result<Secret, SealError> {
         let mut last_error = None;
-        for kek in &self.keys {
-            let key = kek.key();
+        for key in &self.keys {
             let is_of_this_key = |kind, id| (kind, id) == (key.kind(), key.id());
             for slot in sealed.slots.iter().filter(|slot| is_of_this_key(slot.kind, slot.id)) {
                 match key.unwrap_key(sealed.purpose, &slot.wrapped) {
@@ -220,15 +206,13 @@ impl Sealer {
                 }
             }
         }
-        let key_kinds = || {
-            let names: Vec<_> = sealed.slots.iter().map(|slot| slot.kind.name()).collect();
-            names.join(" and ")
-        };
-        Err(last_error.unwrap_or_else(|| self.other_key(path, key_kinds())))
+        Err(last_error.unwrap_or_else(|| self.other_key(path, &sealed.slots)))
     }
 
-    fn other_key(&self, path: &Path, actual: String) -> SealError {
-        let wanted: Vec<_> = self.keys.iter().map(|kek| kek.key().describe()).collect();
+    fn other_key(&self, path: &Path, slots: &[Slot]) -> SealError {
+        let actual: Vec<_> = slots.iter().map(|slot| slot.kind.name()).collect();
+        let actual = actual.join(" and ");
+        let wanted: Vec<_> = self.keys.iter().map(|key| key.describe()).collect();
         SealError::OtherKey { path: path.to_owned(), actual, wanted: wanted.join(" or ") }
     }
 }

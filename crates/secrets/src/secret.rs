@@ -1,6 +1,7 @@
 //! Secret bytes and text. They are wiped on drop, compared in constant time, and can't be printed
 //! or serialised.
 
+use rand::{RngCore, rngs::OsRng};
 use subtle::ConstantTimeEq;
 use thiserror::Error;
 use zeroize::{Zeroize, Zeroizing};
@@ -19,6 +20,13 @@ impl Secret {
     /// Creates zero bytes that the caller fills in place, so that no copy stays on the stack.
     pub fn zeroed(length: usize) -> Self {
         Self::new(vec![0; length])
+    }
+
+    /// Creates random bytes in place.
+    pub fn random(length: usize) -> Self {
+        let mut secret = Self::zeroed(length);
+        OsRng.fill_bytes(secret.expose_mut());
+        secret
     }
 
     /// Keep the borrow short, and copy nothing out of it.

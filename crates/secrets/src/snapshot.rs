@@ -8,7 +8,6 @@ use std::{
     fs::File,
     io::{self, BufReader, BufWriter, Read, Seek, SeekFrom, Take, Write},
     path::{Path, PathBuf},
-    sync::OnceLock,
 };
 
 use sha2::{Digest, Sha256};
@@ -17,10 +16,9 @@ use thiserror::Error;
 use crate::{
     DurableFileError, Existing, SealError, Sealer,
     durable_file::{remove_drafts, write_durably_by},
+    own_program,
 };
 
-/// The running program, also after its file was replaced.
-const PROGRAM: &str = "/proc/self/exe";
 /// The two fields after the content have fewer bytes.
 const MAX_TRAILER_BYTES: u64 = 1 << 17;
 /// Snapshots can be large, so they are read and written in large parts.
@@ -87,7 +85,8 @@ impl Sealer {
         let (length, sealed) =
             read_trailer(&file).map_err(read_error(path))?.ok_or_else(damaged)?;
         let expected = self.open_sealed(&purpose, &sealed)?;
-        let mut bytes = first_bytes(&file, length).map_err(read_error(path))?;
+        (&file).rewind().map_err(read_error(path))?;
+        let mut bytes = (&file).take(length);
         let mut hash = Sha256::new();
         let body = Hashed { inner: &mut bytes, hash: &mut hash };
         let parsed = read(BufReader::with_capacity(BUFFER_BYTES, body));
@@ -99,12 +98,6 @@ impl Sealer {
         }
         parsed.map(Some).map_err(read_error(path))
     }
-}
-
-/// The first bytes of a file.
-fn first_bytes(mut file: &File, length: u64) -> io::Result<Take<&File>> {
-    file.rewind()?;
-    Ok(file.take(length))
 }
 
 /// Returns the length of the content, and the encrypted hash. `None` if the file is too short.
@@ -124,13 +117,7 @@ fn read_trailer(mut file: &File) -> io::Result<Option<(u64, Vec<u8>)>> {
 /// Adds the hash of the running program, because another build may compute something else from the
 /// same log, or write it in another way.
 fn with_build_hash(context: &str) -> io::Result<String> {
-    static BUILD: OnceLock<String> = OnceLock::new();
-    if BUILD.get().is_none() {
-        let mut hash = Sha256::new();
-        io::copy(&mut File::open(PROGRAM)?, &mut hash)?;
-        BUILD.get_or_init(|| format!("{:x}", hash.finalize()));
-    }
-    Ok(format!("{context}/build:{}", BUILD.get().map_or("", String::as_str)))
+    Ok(format!("{context}/build:{:x}", own_program()?))
 }
 
 fn read_error(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {

@@ -12,8 +12,8 @@ use std::{
 use tempfile::tempdir;
 
 use crate::{
-    DataKey, DurableFileError, Existing, KekKind, KeyEncryption, KeySource, Reseal, ResealError,
-    Resealed, SealError, Sealer, Secret, SecretFileError, SecretText, SnapshotError, WrapError,
+    DataKey, DurableFileError, Existing, KekKind, KeyEncryption, KeySource, Reseal, Resealed,
+    SealError, Sealer, Secret, SecretFileError, SecretText, SnapshotError, WrapError,
     WrappingPassphrase, read_binary_secret, read_new_passphrase, read_secret, read_secret_text,
     write_durably,
 };
@@ -410,9 +410,9 @@ fn a_reseal_starts_only_if_every_file_opens() {
 
     let neither = KeySource::passphrase(&secret("neither"));
     let refused = Reseal::begin(home.path(), &neither, &to);
-    assert!(matches!(refused, Err(ResealError::Seal(SealError::Refused { .. }))));
+    assert!(matches!(refused, Err(SealError::Refused { .. })));
     put(&home.path().join("x.sealed"), b"not sealed", 0o600);
     let malformed = Reseal::begin(home.path(), &from, &to);
-    assert!(matches!(malformed, Err(ResealError::Seal(SealError::Malformed { .. }))));
+    assert!(matches!(malformed, Err(SealError::Malformed { .. })));
     assert_eq!(fs::read(home.path().join("share-1-1.sealed")).unwrap(), before);
 }

@@ -54,9 +54,9 @@ impl ListeningAddress {
         routes: Router,
         stopping: watch::Receiver<bool>,
     ) -> Result<Self, ServeError> {
-        let listener = TcpListener::bind(address).await;
-        let listener = listener.map_err(|source| ServeError::Listen { address, source })?;
-        let address = listener.local_addr().map_err(ServeError::Socket)?;
+        let failed = |source| ServeError::Listen { address, source };
+        let listener = TcpListener::bind(address).await.map_err(failed)?;
+        let address = listener.local_addr().map_err(failed)?;
         if !address.ip().is_loopback() {
             tracing::warn!(%address, "tokens aren't encrypted on the network: put a proxy with TLS in front");
         }
@@ -180,8 +180,8 @@ fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
         ))
         .fallback(rest::system::nowhere)
         .method_not_allowed_fallback(rest::system::not_this_method)
-        .layer(DefaultBodyLimit::max(limits.body_bytes))
-        .layer(middleware::from_fn_with_state(limits.request_seconds, rest::limits::time))
+        .layer(DefaultBodyLimit::max(limits.max_body_bytes))
+        .layer(middleware::from_fn_with_state(limits.request_timeout_s, rest::limits::time))
         .layer(middleware::from_fn_with_state(
             shared.address.clone(),
             strongroom_pages::finish_pages,

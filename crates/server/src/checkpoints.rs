@@ -4,9 +4,9 @@
 //! A second file has earlier checkpoints. They prove to a signer that was away when entries were cosigned, so that old
 //! entries don't count as late.
 
-use std::{fs, io, path::PathBuf, sync::Arc, time::Duration};
+use std::{fs, io, path::PathBuf, sync::Arc};
 
-use strongroom_api::config::{CheckpointPace, Config, WitnessConfig};
+use strongroom_api::config::Config;
 use strongroom_commands::{
     Bus,
     checkpoints::{
@@ -22,31 +22,12 @@ use crate::{ServeError, data_directory::OpenLogKeys, witness::HttpWitness};
 
 /// The file with the newest checkpoint that enough witnesses cosigned. It is public.
 #[derive(Clone, Debug)]
-pub(super) struct CheckpointFile(PathBuf);
+pub(super) struct CheckpointFile(pub(super) PathBuf);
 
 impl CheckpointFile {
-    pub(super) const fn new(path: PathBuf) -> Self {
-        Self(path)
-    }
-
-    /// `None`: no checkpoint was published yet.
-    fn read(&self) -> Result<Option<String>, String> {
-        match fs::read_to_string(&self.0) {
-            Ok(text) => Ok(Some(text)),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(format!("{}: {error}", self.0.display())),
-        }
-    }
-
     /// The file with the checkpoints before the newest one, as a JSON list of signed notes.
     fn earlier(&self) -> PathBuf {
         self.0.with_extension("earlier")
-    }
-
-    /// If they are missing or damaged, signers that were away only wait longer.
-    fn read_earlier(&self) -> Vec<String> {
-        let read = fs::read(self.earlier()).unwrap_or_default();
-        serde_json::from_slice(&read).unwrap_or_default()
     }
 }
 
@@ -71,11 +52,20 @@ pub(super) struct Publishing {
 
 /// Reads the newest checkpoint, and compares it with the log. Reads the earlier ones, too.
 pub(super) async fn recall_board(bus: &Bus, file: &CheckpointFile) -> Result<Board, ServeError> {
-    let Some(text) = file.read().map_err(ServeError::CheckpointFile)? else {
-        return Ok(Board::new(None));
+    let text = match fs::read_to_string(&file.0) {
+        Ok(text) => text,
+        // No checkpoint was published yet.
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Board::new(None)),
+        Err(error) => {
+            let reason = format!("can't read the newest checkpoint: {}: {error}", file.0.display());
+            return Err(ServeError::Setting(reason));
+        }
     };
     let board = Board::new(recall(bus, &text).await?.map(Arc::new));
-    Ok(board.with_earlier(recall_earlier(bus, &file.read_earlier())))
+    // If the earlier ones are missing or damaged, signers that were away only wait longer.
+    let earlier = fs::read(file.earlier()).unwrap_or_default();
+    let earlier: Vec<String> = serde_json::from_slice(&earlier).unwrap_or_default();
+    Ok(board.with_earlier(recall_earlier(bus, &earlier)))
 }
 
 pub(super) fn start(
@@ -87,12 +77,6 @@ pub(super) fn start(
 ) -> Result<Checkpoints, ServeError> {
     let mut witnesses = signers.witnesses(bus);
     witnesses.extend(outside_witnesses(config, bus)?);
-    let CheckpointPace { every_ms, every_entries } = config.checkpoints;
-    let settings = Settings {
-        every: Duration::from_millis(every_ms.max(1)),
-        entries: every_entries.max(1),
-        ..Settings::default()
-    };
     let Publishing { board, file, keys } = publishing;
     let parts = CheckpointParts {
         bus: bus.clone(),
@@ -100,7 +84,7 @@ pub(super) fn start(
         witnesses,
         signer: keys,
         keeper: Arc::new(file),
-        settings,
+        settings: Settings::default(),
     };
     Ok(Checkpoints::start(parts, worker))
 }
@@ -108,12 +92,13 @@ pub(super) fn start(
 /// The outside witnesses that are configured. The server asks only those that the charter names. So an
 /// operator can configure a witness before a quorum adds it, and remove it later.
 fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>, ServeError> {
-    let named: Vec<String> = bus
-        .read(|state| {
-            let charter = state.charter.in_force().ok()?;
-            Some(charter.witnessing.outside.iter().map(|witness| witness.name.clone()).collect())
-        })
-        .unwrap_or_default();
+    let named: Vec<String> = bus.read(|state| {
+        let charter = state.charter.in_force().into_iter();
+        charter
+            .flat_map(|charter| &charter.witnessing.outside)
+            .map(|witness| witness.name.clone())
+            .collect()
+    });
     for name in
         named.iter().filter(|name| !config.witnesses.iter().any(|witness| witness.name == **name))
     {
@@ -130,14 +115,7 @@ fn outside_witnesses(config: &Config, bus: &Bus) -> Result<Vec<Arc<dyn Witness>>
                 "a witness is configured that the charter doesn't name, so it isn't asked"
             );
         }
-        witnesses.push(Arc::new(outside_witness(configured)?));
+        witnesses.push(Arc::new(HttpWitness::new(configured)?));
     }
     Ok(witnesses)
-}
-
-pub(super) fn outside_witness(config: &WitnessConfig) -> Result<HttpWitness, ServeError> {
-    HttpWitness::new(config.name.clone(), &config.url).map_err(|error| ServeError::Witness {
-        name: config.name.clone(),
-        reason: error.to_string(),
-    })
 }

@@ -14,7 +14,7 @@ use strongroom_secrets::read_secret;
 use strongroom_signer_connection::TlsKey;
 use strongroom_store::{LogLocation, PostgresLog};
 
-use crate::{ServeError, checkpoints, data_directory::DataDirectory, jobs, prices};
+use crate::{ServeError, data_directory::DataDirectory, jobs, prices, witness::HttpWitness};
 
 /// Checks everything that a server checks before it waits for the log. It neither listens nor connects, so a server can
 /// run meanwhile.
@@ -44,7 +44,7 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
         }
     }
     for witness in &config.witnesses {
-        checkpoints::outside_witness(witness)?;
+        HttpWitness::new(witness)?;
     }
     if let Some(prices) = &config.prices {
         prices::source(prices)?;
@@ -55,7 +55,7 @@ pub(super) fn check_parts(config: &Config, tls: &TlsKey) -> Result<(), ServeErro
     if let Some(controls) = &config.controls {
         let (_, errors) = read_controls(&controls.folder);
         if let Some(error) = errors.first() {
-            return Err(ServeError::Controls(error.to_string()));
+            return Err(ServeError::Setting(format!("[controls]: {error}")));
         }
     }
     Ok(())
@@ -74,5 +74,7 @@ fn check_addresses(config: &Config) -> Result<(), ServeError> {
     // For port 0 the system chooses a free one.
     let twice =
         addresses.into_iter().find(|address| address.port() != 0 && !taken.insert(*address));
-    twice.map_or(Ok(()), |address| Err(ServeError::AddressTwice(address)))
+    let Some(address) = twice else { return Ok(()) };
+    let advice = "give listen, monitor and each of [pages] its own port";
+    Err(ServeError::Setting(format!("{address} is configured twice: {advice}")))
 }

@@ -15,7 +15,10 @@ use serde::{Deserialize, Serialize};
 use sha2::Sha256;
 use strongroom_api::clock;
 use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
-use strongroom_domain::{Bytes, LogId, State, charter::CharterInForce};
+use strongroom_domain::{
+    Bytes, LogId, State,
+    charter::{CharterInForce, TlsPublicKey},
+};
 use strongroom_ledger::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
 use strongroom_signer_connection::TlsKey;
@@ -43,11 +46,11 @@ pub struct DataDirectory(PathBuf);
 #[serde(deny_unknown_fields)]
 pub struct Identity {
     /// The log's public key (Ed25519), in hex. The charter contains it.
-    pub log_key: String,
+    pub log_key: Bytes,
     /// The log's second public key (ML-DSA-44), in hex. The charter contains it.
-    pub log_key_ml_dsa_44: String,
+    pub log_key_ml_dsa_44: Bytes,
     /// The server's key for TLS (Ed25519), in hex. Signers and the Lightning gate pin it.
-    pub tls_public_key: String,
+    pub tls_public_key: TlsPublicKey,
 }
 
 /// Why a data directory can't be made or used.
@@ -108,9 +111,9 @@ impl DataDirectory {
         let tls_key = SigningKey::generate(&mut OsRng);
         seal(TLS_KEY, TLS_KEY_CONTEXT, &[tls_key.as_bytes()])?;
         let identity = Identity {
-            log_key: hex::encode(log_key.verifying_key().to_bytes()),
+            log_key: Bytes(log_key.verifying_key().to_bytes().to_vec()),
             log_key_ml_dsa_44,
-            tls_public_key: hex::encode(tls_key.verifying_key().to_bytes()),
+            tls_public_key: TlsPublicKey(tls_key.verifying_key().to_bytes()),
         };
         let file = self.0.join(IDENTITY);
         let json = serde_json::to_vec_pretty(&identity).map_err(|error| DataError::Damaged {
@@ -227,12 +230,12 @@ fn read(path: &Path) -> Result<Vec<u8>, DataError> {
     fs::read(path).map_err(|source| DataError::Io { step: "read", path: path.to_owned(), source })
 }
 
-/// Creates an ML-DSA-44 key (FIPS 204). Returns its seed, and its public key in hex.
-fn create_ml_dsa_44_key() -> (Secret, String) {
+/// Creates an ML-DSA-44 key (FIPS 204). Returns its seed, and its public key.
+fn create_ml_dsa_44_key() -> (Secret, Bytes) {
     let mut seed = zeroize::Zeroizing::new([0; 32]);
     OsRng.fill_bytes(seed.as_mut_slice());
     let key = ml_dsa::SigningKey::<ml_dsa::MlDsa44>::from_seed(&(*seed).into());
-    (Secret::new(seed.to_vec()), hex::encode(key.verifying_key().encode()))
+    (Secret::new(seed.to_vec()), Bytes(key.verifying_key().encode().to_vec()))
 }
 
 /// The log's private keys. They sign its checkpoints, and the secrets of proofs of reserves follow from them.
@@ -269,7 +272,7 @@ impl OpenLogKeys {
 
     /// Whether these keys include the log's key of `identity`.
     pub fn include(&self, identity: &Identity) -> bool {
-        hex::decode(&identity.log_key).is_ok_and(|log_key| self.ed25519_seed(&log_key).is_ok())
+        self.ed25519_seed(identity.log_key.as_slice()).is_ok()
     }
 
     /// Fails unless these keys include those that the charter names.

@@ -27,24 +27,15 @@ pub enum ServeError {
     Load(#[from] LoadError),
     #[error(transparent)]
     State(#[from] StateError),
-    #[error("can't read the newest checkpoint: {0}")]
-    CheckpointFile(String),
     #[error(transparent)]
     Kept(#[from] KeptError),
     #[error(transparent)]
     LostEntries(#[from] crate::recovery::LostEntriesError),
-    #[error("[[witnesses]] {name}: {reason}")]
-    Witness { name: String, reason: String },
-    #[error("[prices]: {reason}")]
-    Prices { reason: String },
-    #[error("[controls]: {0}")]
-    Controls(String),
-    #[error("[traces]: {0}")]
-    Traces(reqwest::Error),
+    /// A setting, or a file that it names, can't be used. The text says which, and why.
+    #[error("{0}")]
+    Setting(String),
     #[error("this log has no charter yet: create it with `strongroom charter found`")]
     NoCharter,
-    #[error("{0}")]
-    LogKeys(String),
     #[error(transparent)]
     OpenReadModel(#[from] strongroom_projections::OpenError),
     #[error(transparent)]
@@ -64,10 +55,6 @@ pub enum ServeError {
     Node(#[from] NodeConfigError),
     #[error("can't listen on {address}: {source}")]
     Listen { address: SocketAddr, source: io::Error },
-    #[error("{0} is configured twice: give listen, monitor and each of [pages] its own port")]
-    AddressTwice(SocketAddr),
-    #[error("the listening socket failed: {0}")]
-    Socket(io::Error),
     #[error("can't wait for SIGTERM and SIGINT: {0}")]
     Signals(io::Error),
     /// Something is corrupt. A restart reads the log again.

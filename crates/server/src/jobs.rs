@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
     alarms::AlarmBoard,
-    config::{Config, NodeConfig, Pace, SectionConfig},
+    config::{Config, NodeConfig, Pace, SectionConfig, SignerConfig},
     controls::Controls,
     mail::{Mailer, PageOrigins},
     sign_in::{SignInError, Site},
@@ -19,6 +19,7 @@ use strongroom_commands::{
     deadlines::{Pending, SendReminder},
     deposits::{Blocks, CursorFolder},
     moves::Moves,
+    prices::Prices,
     proof::Proofs,
     reconciliation::{CountLedger, Counters, LastComparison, ReadModel, Reconciliation},
     reserves::{Comparisons, Epochs},
@@ -60,20 +61,22 @@ pub(super) fn start(
     worker: &mut Worker,
 ) -> Result<Running, ServeError> {
     let mut nodes = nodes(&config.nodes, tls)?;
-    nodes.fees_for = Duration::from_millis(config.pace.fees_for_ms);
+    nodes.fees_for = Duration::from_millis(config.pace.fee_cache_ms);
     let nodes = Arc::new(nodes);
     // Signers are witnesses, so the checkpoints need them.
-    let signers = signers(config, bus, tls, &publishing);
     let keys = Arc::clone(&publishing.keys);
+    let head_signer: Arc<dyn HeadSigner> = keys.clone();
+    let signers =
+        Signers::start(bus, tls, signer_endpoints(config), &publishing.board, &head_signer);
     let checkpoints = checkpoints::start(config, bus, &signers, publishing, worker)?;
     // Each job runs as soon as it is started, and finds out by itself what there is to do. So their order matters only
     // where one uses another.
     worker.start(Blocks {
         bus: bus.clone(),
         nodes: Arc::clone(&nodes),
-        cursors: Arc::new(CursorFolder::new(config.data.clone())),
+        cursors: CursorFolder::new(config.data.clone()),
         birth_heights: config.nodes.iter().map(|node| (node.network, node.birth_height)).collect(),
-        interval: Duration::from_millis(config.pace.look_every_ms.max(1)),
+        interval: Duration::from_millis(config.pace.block_poll_ms.max(1)),
         worker: worker.handle(),
     });
     worker.start(SignerHealth(signers.clone()));
@@ -88,13 +91,17 @@ pub(super) fn start(
         bus: bus.clone(),
         signers: signers.clone(),
         checkpoints: checkpoints.clone(),
-        holder_timeout: Duration::from_millis(config.pace.change_patience_ms),
+        holder_timeout: Duration::from_millis(config.pace.key_change_timeout_ms),
     });
     let proofs =
         Proofs { bus: bus.clone(), signers: signers.clone(), checkpoints: checkpoints.clone() };
     worker.start(proofs.clone());
     if let Some(config) = &config.prices {
-        worker.start(prices::job(config, bus)?);
+        worker.start(Prices {
+            bus: bus.clone(),
+            source: prices::source(config)?,
+            every_s: config.every_s.max(1),
+        });
     }
     let comparisons = config.reconciliation.map(|config| {
         let last = LastComparison::new(&nodes);
@@ -145,7 +152,7 @@ fn controls(
 ) -> Result<Option<Controls>, ServeError> {
     let Some(config) = &config.controls else { return Ok(None) };
     let controls = Controls::open(&config.folder, bus.clone(), projections.clone());
-    let controls = controls.map_err(ServeError::Controls)?;
+    let controls = controls.map_err(|error| ServeError::Setting(format!("[controls]: {error}")))?;
     worker.start(controls.clone());
     Ok(Some(controls))
 }
@@ -216,23 +223,17 @@ pub(super) fn start_mail(
 
 fn transfer_settings(pace: &Pace) -> transfer::Settings {
     transfer::Settings {
-        look_every: Duration::from_millis(pace.watch_every_ms.max(1)),
+        look_every: Duration::from_millis(pace.transaction_poll_ms.max(1)),
         stuck_after: Duration::from_millis(pace.stuck_after_ms),
-        stuck_after_blocks: pace.stuck_after_blocks.max(1),
     }
-}
-
-fn signers(config: &Config, bus: &Bus, tls: &TlsKey, publishing: &Publishing) -> Signers {
-    let head_signer: Arc<dyn HeadSigner> = Arc::<OpenLogKeys>::clone(&publishing.keys);
-    Signers::start(bus, tls, signer_endpoints(config), &publishing.board, &head_signer)
 }
 
 pub(super) fn signer_endpoints(config: &Config) -> Vec<SignerEndpoint> {
-    let mut endpoints = Vec::new();
-    for signer in &config.signers {
-        endpoints.push(SignerEndpoint { signer: signer.id, address: signer.address.clone() });
-    }
-    endpoints
+    let endpoint = |signer: &SignerConfig| SignerEndpoint {
+        signer: signer.id,
+        address: signer.address.clone(),
+    };
+    config.signers.iter().map(endpoint).collect()
 }
 
 pub(super) fn nodes(configured: &[NodeConfig], tls: &TlsKey) -> Result<ChainNodes, ServeError> {
@@ -241,6 +242,9 @@ pub(super) fn nodes(configured: &[NodeConfig], tls: &TlsKey) -> Result<ChainNode
         connecting(tls, gate_key.0).map(Arc::new).map_err(|error| error.to_string())
     })?;
     for (network, client) in clients {
+        if let Some(warning) = network.preview_warning() {
+            tracing::warn!("{warning}");
+        }
         nodes.add(network, client);
     }
     Ok(nodes)

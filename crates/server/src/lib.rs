@@ -28,6 +28,7 @@ mod checkpoints;
 mod configuration;
 pub mod data_directory;
 mod error;
+mod http_client;
 mod jobs;
 pub mod log_backend;
 mod monitor;
@@ -104,43 +105,22 @@ pub async fn until_told(config: Config) -> Result<(), ServeError> {
     server.run(stop_requested).await
 }
 
-/// The log, and what its servers share besides it.
-struct Opened {
-    log: Arc<dyn AppendLog>,
-    state: ServerState,
-}
-
+/// Opens the log, and what its servers share besides it.
 async fn open_log(
     config: &Config,
     directory: &DataDirectory,
     sealer: &Arc<Sealer>,
-) -> Result<Opened, ServeError> {
+) -> Result<(Arc<dyn AppendLog>, ServerState), ServeError> {
     let location = config.log_location();
     let options = config.log_options();
     let log = log_backend::open_when_free(&location, &options).await?;
-    let file = directory.state();
-    let state = ServerState::open(&location, &options, &file, Arc::clone(sealer)).await?;
-    Ok(Opened { log, state })
+    Ok((log, ServerState::open(&location, &options, &directory.state(), Arc::clone(sealer)).await?))
 }
 
 fn authorisation(config: &Config) -> Authorisation {
     let public_entries = config.transparency.public_entries;
     let settings = Settings { public_entries, ..config.authorisation };
     Authorisation::new(settings, operations::permissions())
-}
-
-/// Starts to keep the reports up to date. The task ends only if they can't be.
-fn follow_log(projections: Projections, bus: &Bus) -> JoinSet<ServeError> {
-    let log = bus.log();
-    let mut tasks = JoinSet::new();
-    tasks.spawn(async move {
-        match projections.run(log).await {
-            // The log has stopped. The worker says why.
-            Ok(()) => std::future::pending::<ServeError>().await,
-            Err(error) => ServeError::from(error),
-        }
-    });
-    tasks
 }
 
 impl Server {
@@ -164,7 +144,7 @@ impl Server {
         configuration::check_parts(&config, &tls)?;
         // A standby waits here until it has the log. So mistakes in its configuration are found before, not when it must
         // take over.
-        let Opened { log, state } = open_log(&config, &directory, &sealer).await?;
+        let (log, state) = open_log(&config, &directory, &sealer).await?;
         // Reading a long log takes minutes, so the server listens first, and answers that it is starting.
         let (reached, read) = watch::channel(Position::START);
         let listening_addresses =
@@ -178,11 +158,11 @@ impl Server {
         if bus.read(|state| state.charter.in_force().is_err()) {
             return Err(ServeError::NoCharter);
         }
-        bus.read(|state| keys.check(state)).map_err(ServeError::LogKeys)?;
+        bus.read(|state| keys.check(state)).map_err(ServeError::Setting)?;
         let mut worker = Worker::new(&bus);
         let projections = Projections::open(directory.read_model())?;
         let tasks = follow_log(projections.clone(), &bus);
-        let file = CheckpointFile::new(directory.checkpoint());
+        let file = CheckpointFile(directory.checkpoint());
         // Fails if the log lacks entries that were published. No job runs yet that could append to such a log.
         let board = checkpoints::recall_board(&bus, &file).await?;
         recovery::require_complete_log(&config, &bus, &tls, &board).await?;
@@ -224,7 +204,6 @@ impl Server {
             last_comparison,
             controls,
             state,
-            drill_every_s: config.backups.drill_every_days.saturating_mul(86_400),
             last_backup: directory.last_backup(),
             origin: sign_in.site().origin().to_owned(),
         };
@@ -248,7 +227,9 @@ impl Server {
         let result = tokio::select! {
             () = stop_requested => Ok(()),
             reason = application.worker().failed() => Err(ServeError::Stopped(reason)),
-            Some(ended) = tasks.join_next() => Err(task_ended(ended)),
+            Some(ended) = tasks.join_next() => Err(ended.unwrap_or_else(|error| {
+                ServeError::Stopped(format!("updating the reports failed: {error}"))
+            })),
         };
         if let Err(error) = &result {
             tracing::error!(%error, "stopping");
@@ -268,9 +249,14 @@ impl Server {
     }
 }
 
-/// A task ends by itself only if something is wrong.
-fn task_ended(ended: Result<ServeError, tokio::task::JoinError>) -> ServeError {
-    ended.unwrap_or_else(|error| {
-        ServeError::Stopped(format!("updating the reports failed: {error}"))
-    })
+/// Starts to keep the reports up to date. The task ends only if they can't be.
+fn follow_log(projections: Projections, bus: &Bus) -> JoinSet<ServeError> {
+    let log = bus.log();
+    JoinSet::from_iter([async move {
+        match projections.run(log).await {
+            // The log has stopped. The worker says why.
+            Ok(()) => std::future::pending::<ServeError>().await,
+            Err(error) => ServeError::from(error),
+        }
+    }])
 }

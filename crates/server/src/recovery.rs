@@ -15,7 +15,7 @@ use strongroom_commands::{
     checkpoints::Board,
     signers::{SignerClaim, SignerCopies},
 };
-use strongroom_domain::{Bytes, Recorded, SignerId, audit::Audited, charter::CharterInForce};
+use strongroom_domain::{Recorded, SignerId, audit::Audited, charter::CharterInForce};
 use strongroom_ledger::{
     Chain,
     export::{Reader, Writer},
@@ -65,10 +65,6 @@ pub enum LostEntriesError {
     Copy(#[from] CopyError),
 }
 
-fn signer_copies(config: &Config, bus: &Bus, tls: &TlsKey) -> SignerCopies {
-    SignerCopies::new(bus, tls, jobs::signer_endpoints(config))
-}
-
 /// Whether the log key that the charter names has signed the claim.
 fn is_proven(bus: &Bus, claim: &SignerClaim) -> bool {
     bus.read(|state| state.charter.in_force().is_ok_and(|charter| claim.signed.counts_for(charter)))
@@ -85,8 +81,7 @@ pub(super) async fn require_complete_log(
     let charter = bus.read(|state| state.charter.in_force().ok().cloned());
     let charter = charter.ok_or(ServeError::NoCharter)?;
     let newest_key = DataDirectory::open(&config.data)?.identity()?.log_key;
-    let newest_key = Bytes(hex::decode(newest_key).unwrap_or_default());
-    for claim in signer_copies(config, bus, tls).claims().await {
+    for claim in SignerCopies::new(bus, tls, jobs::signer_endpoints(config)).claims().await {
         // The missing entries may have put the server's newest key in force, which gave the log a later name.
         let is_later = claim.signed.name_number > charter.resumptions;
         let is_ours = claim.signed.counts_for(&charter)
@@ -134,7 +129,7 @@ pub async fn recover(
 ) -> Result<(), ServeError> {
     let path = DataDirectory::open(&config.data)?.download();
     let bus = Bus::open(log, clock::now).await?;
-    let copies = signer_copies(config, &bus, tls);
+    let copies = SignerCopies::new(&bus, tls, jobs::signer_endpoints(config));
     let recovered = recover_through(&path, &bus, &copies, progress).await;
     // A file that stays is harmless, because it is emptied before each use.
     let _ = fs::remove_file(&path);

@@ -2,7 +2,7 @@
 
 use strongroom_commands::{
     Bus,
-    worker::{Job, Next, StepError, Wait, Wakeup},
+    worker::{Job, Next, StepError, Wait},
 };
 use strongroom_domain::charter::Role;
 
@@ -19,10 +19,6 @@ impl Job for Replicas {
     }
 
     /// Nothing wakes the job, because the worker runs it every minute.
-    fn woken_by(&self, _: Wakeup) -> Vec<&'static str> {
-        vec![]
-    }
-
     async fn step(&self, _: &&'static str, (): &mut ()) -> Result<Next, StepError> {
         let log = self.0.log();
         if !log.commits_alone().await? {

@@ -62,7 +62,7 @@ fn error_as_text<T>(
 #[cfg(test)]
 mod tests {
     use strongroom_secrets::Secret;
-    use strongroom_store::MemoryLog;
+    use strongroom_test_log::MemoryLog;
 
     use super::*;
 

@@ -26,9 +26,9 @@ use strongroom_projections::{ENTRIES, Filter, Projections, QueryError, TRANSFERS
 use strongroom_store::{PAGE_LIMIT, Position};
 use tokio::time::Instant;
 
-use crate::ServeError;
+use crate::{ServeError, http_client};
 
-/// The time limit for the receiver's answer, and for the reports to contain a transfer's end.
+/// The time limit for the reports to contain a transfer's end.
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// Spans of entries have their positions as ids. The ids of other spans begin here, above every position.
 const ROOT_SPAN: u64 = 1 << 63;
@@ -120,15 +120,11 @@ impl Traces {
         reports: &Projections,
         signers: &Signers,
     ) -> Result<Self, ServeError> {
-        let http = reqwest::Client::builder()
-            .no_proxy()
-            .redirect(reqwest::redirect::Policy::none())
-            .timeout(TIMEOUT);
         Ok(Self {
             bus: bus.clone(),
             reports: reports.clone(),
             signers: signers.clone(),
-            http: http.build().map_err(ServeError::Traces)?,
+            http: http_client::new()?,
             url: config.url.clone(),
             cursor: AtomicU64::new(bus.log().head().position.get()),
         })
@@ -178,11 +174,8 @@ impl Traces {
     async fn post(&self, spans: &[Value]) -> Result<(), StepError> {
         let resource = json!({ "attributes": [attribute("service.name", "strongroom")] });
         let body = json!({ "resourceSpans": [{ "resource": resource, "scopeSpans": [{ "spans": spans }] }] });
-        // Errors don't repeat the URL, because it may contain a secret.
-        let unavailable =
-            |error: reqwest::Error| StepError::Unavailable(error.without_url().to_string());
-        let answer =
-            self.http.post(self.url.clone()).json(&body).send().await.map_err(unavailable)?;
+        let answer = self.http.post(self.url.clone()).json(&body).send().await;
+        let answer = answer.map_err(http_client::error_text).map_err(StepError::Unavailable)?;
         match answer.status() {
             status if status.is_success() => Ok(()),
             // The receiver would refuse the same traces again, and all later ones would wait for ever.

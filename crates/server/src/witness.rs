@@ -2,18 +2,16 @@
 //! since the checkpoint that the witness cosigned last. If that had another size than we think, the witness answers
 //! with its size, and the next request can begin there.
 
-use std::{fmt::Write as _, time::Duration};
+use std::fmt::Write as _;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::{StatusCode, Url, header::CONTENT_TYPE};
+use strongroom_api::config::WitnessConfig;
 use strongroom_commands::checkpoints::{Answer, Submission, Witness};
-use strongroom_secrets::confidential_url;
 use strongroom_store::BoxFuture;
 
-/// Time limit for the connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Time limit for the whole answer.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+use crate::{ServeError, http_client};
+
 /// An answer has a few signature lines.
 const MAX_ANSWER_BYTES: usize = 64 * 1024;
 /// How many characters of a witness's error are reported.
@@ -27,51 +25,29 @@ pub(crate) struct HttpWitness {
     client: reqwest::Client,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum WitnessUrlError {
-    #[error(
-        "the url must begin with https://, or with http:// on this machine, and have no user and password"
-    )]
-    Url,
-    #[error("the HTTP client can't be created: {0}")]
-    Client(#[from] reqwest::Error),
-}
-
 impl HttpWitness {
-    /// `prefix` is the witness's submission prefix. Plain HTTP is allowed only to this machine. It needs
-    /// no encryption, because every cosignature is verified.
-    pub(crate) fn new(name: String, prefix: &str) -> Result<Self, WitnessUrlError> {
-        let prefix = prefix.trim_end_matches('/');
-        // The error doesn't repeat the URL, because it may contain a password.
-        let url =
-            confidential_url(&format!("{prefix}/add-checkpoint")).ok_or(WitnessUrlError::Url)?;
-        let client = reqwest::Client::builder()
-            .connect_timeout(CONNECT_TIMEOUT)
-            .timeout(ANSWER_TIMEOUT)
-            .redirect(reqwest::redirect::Policy::none())
-            .no_proxy()
-            .build()?;
-        Ok(Self { name, url, client })
+    /// Plain HTTP is allowed only to this machine. It needs no encryption, because every cosignature is verified.
+    pub(crate) fn new(config: &WitnessConfig) -> Result<Self, ServeError> {
+        let name = config.name.clone();
+        let prefix = config.url.trim_end_matches('/');
+        let section = format!("[[witnesses]] {name}");
+        let url = http_client::url(&section, &format!("{prefix}/add-checkpoint"))?;
+        Ok(Self { name, url, client: http_client::new()? })
     }
 
-    async fn ask(&self, submission: &Submission) -> Answer {
+    /// Fails if the witness doesn't answer.
+    async fn ask(&self, submission: &Submission) -> Result<Answer, String> {
         let sent = self.client.post(self.url.clone()).body(body(submission)).send().await;
-        let response = match sent {
-            Ok(response) => response,
-            Err(error) => return Answer::Unavailable(error.without_url().to_string()),
-        };
+        let response = sent.map_err(http_client::error_text)?;
         let status = response.status();
         let kind = response.headers().get(CONTENT_TYPE).cloned();
-        let text = match read(response).await {
-            Ok(text) => text,
-            Err(reason) => return Answer::Unavailable(reason),
-        };
+        let text = http_client::read_text(response, MAX_ANSWER_BYTES).await?;
         // Media types may be written in any case (RFC 9110, section 8.3.1).
         let is_size = kind.is_some_and(|kind| {
             let start = kind.as_bytes().get(..SIZE_MEDIA_TYPE.len());
             start.is_some_and(|start| start.eq_ignore_ascii_case(SIZE_MEDIA_TYPE.as_bytes()))
         });
-        judge(status, is_size, text)
+        Ok(judge(status, is_size, text))
     }
 }
 
@@ -85,19 +61,6 @@ fn body(submission: &Submission) -> String {
     body.push('\n');
     body.push_str(&submission.checkpoint);
     body
-}
-
-async fn read(mut response: reqwest::Response) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    while let Some(chunk) =
-        response.chunk().await.map_err(|error| error.without_url().to_string())?
-    {
-        bytes.extend_from_slice(&chunk);
-        if bytes.len() > MAX_ANSWER_BYTES {
-            return Err(format!("the witness sent more than {MAX_ANSWER_BYTES} bytes"));
-        }
-    }
-    String::from_utf8(bytes).map_err(|_binary| "the witness sent no text".to_owned())
 }
 
 fn judge(status: StatusCode, is_size: bool, text: String) -> Answer {
@@ -131,7 +94,7 @@ impl Witness for HttpWitness {
     }
 
     fn cosign<'a>(&'a self, submission: &'a Submission) -> BoxFuture<'a, Answer> {
-        Box::pin(self.ask(submission))
+        Box::pin(async { self.ask(submission).await.unwrap_or_else(Answer::Unavailable) })
     }
 }
 
@@ -176,7 +139,8 @@ mod tests {
 
     #[test]
     fn plain_http_is_for_this_machine_only() {
-        let at = |url: &str| HttpWitness::new("w".to_owned(), url).map(|witness| witness.url);
+        let config = |url: &str| WitnessConfig { name: "w".to_owned(), url: url.to_owned() };
+        let at = |url: &str| HttpWitness::new(&config(url)).map(|witness| witness.url);
         for (url, request) in [
             ("https://w.example", "https://w.example/add-checkpoint"),
             ("https://w.example/a/", "https://w.example/a/add-checkpoint"),

@@ -11,7 +11,7 @@ use std::{
 };
 
 use minicbor::encode;
-use qrcode::{Color, EcLevel, QrCode, Version};
+use qrcode::{EcLevel, QrCode, Version, render::unicode::Dense1x2};
 use thiserror::Error;
 use ur::{Decoder, Encoder};
 
@@ -180,30 +180,9 @@ impl Scan {
 pub fn draw(text: &str, size: Version) -> Result<String, CodeError> {
     let code = QrCode::with_version(text, size, EcLevel::L);
     let code = code.map_err(|error| CodeError::Draw(error.to_string()))?;
-    let width = code.width();
-    let squares = code.to_colors();
-    let is_light = |row: Option<usize>, column: Option<usize>| {
-        // Around the code is a light border, the quiet zone, without which scanners find no code.
-        let index = row.zip(column).filter(|(row, column)| *row < width && *column < width);
-        let index = index.and_then(|(row, column)| row.checked_mul(width)?.checked_add(column));
-        index.and_then(|index| squares.get(index)).is_none_or(|color| *color == Color::Light)
-    };
-    let mut drawn = String::new();
-    for row in (0..width + 2 * QUIET_ZONE).step_by(2) {
-        for column in 0..width + 2 * QUIET_ZONE {
-            let column = column.checked_sub(QUIET_ZONE);
-            let upper = is_light(row.checked_sub(QUIET_ZONE), column);
-            let lower = is_light((row + 1).checked_sub(QUIET_ZONE), column);
-            drawn.push(match (upper, lower) {
-                (true, true) => '█',
-                (true, false) => '▀',
-                (false, true) => '▄',
-                (false, false) => ' ',
-            });
-        }
-        drawn.push('\n');
-    }
-    Ok(drawn)
+    // The renderer adds a light border, the quiet zone, without which scanners find no code.
+    let drawn = code.render().dark_color(Dense1x2::Light).light_color(Dense1x2::Dark).build();
+    Ok(drawn + "\n")
 }
 
 /// Fails if a terminal of this size can't show a code.
@@ -249,9 +228,6 @@ pub fn until_enter() -> impl FnMut() -> bool {
 
 /// Each code is shown for this time. Scanners need about half of it.
 const CODE_DURATION: Duration = Duration::from_millis(250);
-
-/// The width of the light border around a code, in squares (ISO/IEC 18004).
-const QUIET_ZONE: usize = 4;
 
 #[cfg(test)]
 mod tests;

@@ -8,9 +8,8 @@ use strongroom_store::{
 
 use super::connect;
 use super::connection::{Connection, ReadFailure};
-use super::opening::missing_stream;
 use super::record;
-use super::refusals::{Refusals, tombstone};
+use super::refusals::Refusals;
 
 /// A log for auditors, who verify it themselves: opening it checks nothing.
 pub struct KurrentAudit {
@@ -25,12 +24,7 @@ impl KurrentAudit {
     }
 
     fn read_error(&self, position: Position, failure: ReadFailure) -> ReadError {
-        let stream = &self.connection.address.stream;
-        match failure {
-            ReadFailure::NotFound => missing_stream(position, stream),
-            ReadFailure::Tombstone => tombstone(stream),
-            ReadFailure::Unavailable(reason) => ReadError::Unavailable { reason },
-        }
+        failure.at(&self.connection.address.stream, position)
     }
 
     async fn last(&self) -> Result<Head, ReadError> {
@@ -76,9 +70,7 @@ impl KurrentAudit {
         }
         Ok(page)
     }
-}
 
-impl KurrentAudit {
     /// The answers that are stored with entries, and then those of refusals.
     async fn outcomes_after(&self, after: Position) -> Result<Vec<RawOutcome>, ReadError> {
         let stream = &self.connection.address.stream;

@@ -8,11 +8,13 @@ use kurrentdb::{
     AppendToStreamOptions, Authentication, Client, Error, ReadStream, ReadStreamOptions,
     RecordedEvent, StreamPosition, StreamState,
 };
-use strongroom_store::{OpenError, Password};
+use strongroom_ledger::Position;
+use strongroom_store::{OpenError, Password, ReadError};
 use tokio::time::{sleep, timeout};
 
 use super::address::Address;
 use super::record::Event;
+use super::refusals::tombstone;
 
 /// The pauses between attempts: each is twice as long as the one before, up to the longest.
 const FIRST_PAUSE: Duration = Duration::from_millis(50);
@@ -26,6 +28,21 @@ pub(super) enum ReadFailure {
     Tombstone,
     #[error("{0}")]
     Unavailable(String),
+}
+
+impl ReadFailure {
+    /// The error if `stream` can't be read at `position`, although it should have entries.
+    pub(super) fn at(self, stream: &str, position: Position) -> ReadError {
+        match self {
+            Self::NotFound => {
+                let cause = "an administrator deleted or truncated it";
+                let reason = format!("stream {stream} doesn't exist any more: {cause}");
+                ReadError::corrupt(position, reason)
+            }
+            Self::Tombstone => tombstone(stream),
+            Self::Unavailable(reason) => ReadError::Unavailable { reason },
+        }
+    }
 }
 
 /// Why an append was not made, or may not have been.
@@ -232,7 +249,11 @@ impl Connection {
         let call = client.append_to_stream(stream, options, data);
         let answer = timeout(self.address.deadline, call).await;
         let answer = answer.map_err(|_| AppendFailure::Unknown(self.disconnect_after_timeout()))?;
-        let expected_end = last.map_or("no events".to_owned(), |last| format!("revision {last}"));
+        let foreign = |actual: String| AppendFailure::Foreign {
+            stream: stream.to_owned(),
+            expected: last.map_or("no events".to_owned(), |last| format!("revision {last}")),
+            actual,
+        };
         match answer {
             Ok(written) => {
                 let count = u64::try_from(events.len()).unwrap_or(u64::MAX);
@@ -242,24 +263,12 @@ impl Connection {
                 if revision.checked_add(1) == Some(expected_count) {
                     return Ok(revision);
                 }
-                let actual = format!("revision {revision} after {count} events");
-                Err(AppendFailure::Foreign {
-                    stream: stream.to_owned(),
-                    expected: expected_end,
-                    actual,
-                })
+                Err(foreign(format!("revision {revision} after {count} events")))
             }
-            Err(Error::WrongExpectedVersion { current, .. }) => {
-                let actual = match current {
-                    kurrentdb::CurrentRevision::Current(revision) => format!("revision {revision}"),
-                    kurrentdb::CurrentRevision::NoStream => "no events".to_owned(),
-                };
-                Err(AppendFailure::Foreign {
-                    stream: stream.to_owned(),
-                    expected: expected_end,
-                    actual,
-                })
-            }
+            Err(Error::WrongExpectedVersion { current, .. }) => Err(foreign(match current {
+                kurrentdb::CurrentRevision::Current(revision) => format!("revision {revision}"),
+                kurrentdb::CurrentRevision::NoStream => "no events".to_owned(),
+            })),
             Err(Error::AccessDenied) => Err(AppendFailure::Denied(stream.to_owned())),
             Err(Error::ResourceDeleted) => Err(AppendFailure::Tombstone(stream.to_owned())),
             Err(Error::Grpc { code, message }) if exceeds_limit(&message) => {

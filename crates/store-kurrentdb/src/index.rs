@@ -7,9 +7,9 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use strongroom_ledger::{Digest, Head, Position, Tile, Tiles};
+use strongroom_ledger::{Digest, Position, Tile};
 use strongroom_store::ReadError;
-use strongroom_store::backend::{CompletedHashes, Source, Subtree, Tree, check_width};
+use strongroom_store::backend::{CompletedHashes, Source, Subtree, check_width};
 
 /// Where an outcome is stored.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,14 +31,6 @@ pub(super) struct Index {
 }
 
 impl Index {
-    pub(super) fn head(&self) -> Head {
-        let position = u64::try_from(self.leaves.len()).ok().and_then(Position::new);
-        match self.leaves.last().zip(position) {
-            Some((leaf, position)) => Head { position, leaf: *leaf },
-            None => Head::EMPTY,
-        }
-    }
-
     pub(super) fn leaf(&self, position: Position) -> Option<Digest> {
         let index = usize::try_from(position.previous()?.get()).ok()?;
         self.leaves.get(index).copied()
@@ -50,9 +42,10 @@ impl Index {
     }
 
     /// Adds completed subtrees. The leaves are already here.
-    pub(super) fn add_subtrees(&mut self, completed_hashes: CompletedHashes) {
-        let subtree = |Subtree { level, index, hash }| ((level, index), hash);
-        self.subtrees.extend(completed_hashes.subtrees.into_iter().map(subtree));
+    pub(super) fn add_subtrees(&mut self, completed_hashes: &CompletedHashes) {
+        for Subtree { level, index, hash } in &completed_hashes.subtrees {
+            self.subtrees.insert((*level, *index), *hash);
+        }
     }
 
     pub(super) fn hashes(&self, tile: Tile) -> Result<Vec<Digest>, ReadError> {
@@ -60,7 +53,8 @@ impl Index {
             let from = usize::try_from(first).unwrap_or(usize::MAX);
             self.leaves.iter().skip(from).take(width).copied().collect()
         };
-        let hashes = match Source::of(tile, self.head().position)? {
+        let durable = u64::try_from(self.leaves.len()).ok().and_then(Position::new);
+        let hashes = match Source::of(tile, durable.unwrap_or(Position::START))? {
             Source::LeafTile { index, width } => leaves(index.saturating_mul(256), width),
             Source::Entries { first, width } => {
                 leaves(first.previous().map_or(0, Position::get), width)
@@ -71,15 +65,6 @@ impl Index {
             }
         };
         check_width(tile, hashes)
-    }
-
-    /// The tiles that [`Tree::reopen`] needs.
-    pub(super) fn tiles(&self) -> Result<Tiles, ReadError> {
-        let mut tiles = Tiles::default();
-        for tile in Tree::needed(self.head().position.get()) {
-            tiles.insert(tile, self.hashes(tile)?);
-        }
-        Ok(tiles)
     }
 
     /// Adds an outcome. If there already is one, returns and keeps that one.

@@ -8,7 +8,7 @@
 //! ```no_run
 //! use strongroom_store::{AppendLog as _, Options, Position, ReadLog as _};
 //! use strongroom_store_kurrentdb::KurrentLog;
-//! # use strongroom_store::conformance::append_after;
+//! # use strongroom_test_log::append_after;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -37,15 +37,14 @@ mod opening;
 mod reading;
 mod record;
 mod refusals;
-mod sequencer;
+mod writer;
 
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, RwLock};
 
-use strongroom_store::backend::{Checked, SplitLog};
+use strongroom_store::backend::{AppendQueue, Sequencer, SplitLog, Tip};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, OpenError, Options, Password, ReadLog,
 };
-use tokio::sync::{mpsc, oneshot, watch};
 
 use address::Address;
 pub use audit::KurrentAudit;
@@ -53,13 +52,13 @@ use connection::Connection;
 use opening::{Rebuilt, check_metadata};
 use reading::{Reading, Shared};
 use refusals::Refusals;
-use sequencer::{Request, Sequencer};
+use writer::StreamWriter;
 
 /// A log on a KurrentDB server, open for writing. Clones share the same log. Queued appends are
 /// still written after the last one was dropped.
 #[derive(Clone)]
 pub struct KurrentLog {
-    queue: mpsc::Sender<Request>,
+    queue: AppendQueue,
     reading: Reading,
 }
 
@@ -78,47 +77,16 @@ impl KurrentLog {
         let earlier_refusals = refusals.open(&connection).await?;
         let rebuilt = Rebuilt::read(&connection).await?.with_refusals(&earlier_refusals)?;
         let Rebuilt { index, tree, chain } = rebuilt;
-        let (heads, watched) = watch::channel(index.head());
+        let (sequencer, queue) =
+            Sequencer::new(Tip::new(chain.head(), chain.time(), tree), options);
         let shared = Arc::new(Shared {
             connection,
             refusals_stream: refusals.stream().to_owned(),
             index: RwLock::new(index),
-            stopped: OnceLock::new(),
         });
-        let (queue, requests) = mpsc::channel(options.queue.max(1));
-        let writer = Arc::clone(&shared);
-        let sequencer =
-            Sequencer::new(requests, heads, writer, refusals, tree, chain.time(), options);
-        tokio::spawn(sequencer.run());
-        Ok(Self { queue, reading: Reading { shared, heads: watched } })
-    }
-
-    fn submit(
-        &self,
-        checked: Result<Checked, AppendError>,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        match checked.and_then(|checked| self.enqueue(checked)) {
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-            Ok(answer) => {
-                let shared = Arc::clone(&self.reading.shared);
-                Box::pin(async move { answer.await.unwrap_or_else(|_| Err(stopped(&shared))) })
-            }
-        }
-    }
-
-    fn enqueue(
-        &self,
-        checked: Checked,
-    ) -> Result<oneshot::Receiver<Result<Appended, AppendError>>, AppendError> {
-        sequencer::check_size(&checked)?;
-        let (answer, answered) = oneshot::channel();
-        match self.queue.try_send(Request { checked, answer }) {
-            Ok(()) => Ok(answered),
-            Err(mpsc::error::TrySendError::Full(_)) => {
-                Err(AppendError::Unavailable { reason: "its queue is full".to_owned() })
-            }
-            Err(mpsc::error::TrySendError::Closed(_)) => Err(stopped(&self.reading.shared)),
-        }
+        let heads = sequencer.heads();
+        tokio::spawn(StreamWriter { shared: Arc::clone(&shared), refusals }.run(sequencer));
+        Ok(Self { queue, reading: Reading { shared, heads } })
     }
 }
 
@@ -127,19 +95,13 @@ fn connect(url: &str, options: &Options) -> Result<Connection, OpenError> {
     Connection::new(Address::parse(url)?, password.as_ref())
 }
 
-fn stopped(shared: &Shared) -> AppendError {
-    let reason = shared.stopped.get().cloned();
-    AppendError::Stopped { reason: reason.unwrap_or_else(|| "its task ended".to_owned()) }
-}
-
 impl AppendLog for KurrentLog {
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        self.submit(Checked::new(append))
+        self.queue.append(append, writer::check_size)
     }
 
     fn stop_reason(&self) -> Option<String> {
-        let ended = || self.queue.is_closed().then(|| "its task ended".to_owned());
-        self.reading.shared.stopped.get().cloned().or_else(ended)
+        self.queue.stop_reason()
     }
 }
 

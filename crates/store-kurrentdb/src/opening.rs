@@ -7,7 +7,7 @@ use strongroom_store::{ReadError, backend::Tree};
 use super::connection::{Connection, ReadFailure};
 use super::index::{Index, OutcomeLocation};
 use super::record;
-use super::refusals::{StoredRefusal, tombstone};
+use super::refusals::StoredRefusal;
 
 /// With any of these in a stream's metadata, the server deletes events.
 const DELETES_EVENTS: [&str; 3] = ["$maxCount", "$maxAge", "$tb"];
@@ -25,8 +25,7 @@ pub(super) async fn check_metadata(connection: &Connection, stream: &str) -> Res
     let event = match connection.last(&format!("$${stream}")).await {
         Ok(None) | Err(ReadFailure::NotFound) => return Ok(()),
         Ok(Some(event)) => event,
-        Err(ReadFailure::Tombstone) => return Err(tombstone(stream)),
-        Err(ReadFailure::Unavailable(reason)) => return Err(ReadError::Unavailable { reason }),
+        Err(failure) => return Err(failure.at(stream, Position::START)),
     };
     let metadata: serde_json::Map<String, serde_json::Value> = serde_json::from_slice(&event.data)
         .map_err(|error| corrupt(format!("the metadata of {stream} cannot be read: {error}")))?;
@@ -79,12 +78,8 @@ impl Rebuilt {
     /// Succeeds if there is no stream because the log has no entries yet.
     fn empty_or_error(&self, stream: &str, failure: ReadFailure) -> Result<(), ReadError> {
         let last = self.chain.head().position;
-        match failure {
-            ReadFailure::NotFound if last == Position::START => Ok(()),
-            ReadFailure::NotFound => Err(missing_stream(last, stream)),
-            ReadFailure::Tombstone => Err(tombstone(stream)),
-            ReadFailure::Unavailable(reason) => Err(ReadError::Unavailable { reason }),
-        }
+        let is_empty = failure == ReadFailure::NotFound && last == Position::START;
+        if is_empty { Ok(()) } else { Err(failure.at(stream, last)) }
     }
 
     /// Verifies the next entry, and adds it.
@@ -113,22 +108,22 @@ impl Rebuilt {
         let leaf = self.chain.head().leaf;
         self.tree.push(leaf);
         self.index.add_leaf(leaf);
-        self.index.add_subtrees(self.tree.take_completed_hashes());
+        self.index.add_subtrees(&self.tree.take_completed_hashes());
         Ok(())
     }
 
     /// Adds the refusals. Each names the head at which it was decided, which this log must have.
     pub(super) fn with_refusals(mut self, refusals: &[StoredRefusal]) -> Result<Self, ReadError> {
-        for StoredRefusal { revision, name, judged } in refusals {
-            if judged.position > Position::START
-                && self.index.leaf(judged.position) != Some(judged.leaf)
+        for StoredRefusal { revision, name, decided_after } in refusals {
+            if decided_after.position > Position::START
+                && self.index.leaf(decided_after.position) != Some(decided_after.leaf)
             {
                 let reason = format!(
                     "the refusal at revision {revision} was decided when entry {} had leaf {}, \
                      which this log doesn't have: it was truncated or replaced",
-                    judged.position, judged.leaf
+                    decided_after.position, decided_after.leaf
                 );
-                return Err(ReadError::corrupt(judged.position, reason));
+                return Err(ReadError::corrupt(decided_after.position, reason));
             }
             // Two servers wrote at the same time. The entry counts, because it is in the log.
             if let Some(OutcomeLocation::Entry(position)) =
@@ -139,11 +134,4 @@ impl Rebuilt {
         }
         Ok(self)
     }
-}
-
-/// The error if a stream had entries and doesn't exist any more.
-pub(super) fn missing_stream(last: Position, stream: &str) -> ReadError {
-    let reason =
-        format!("stream {stream} doesn't exist any more: an administrator deleted or truncated it");
-    ReadError::corrupt(last, reason)
 }

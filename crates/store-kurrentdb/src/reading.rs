@@ -1,7 +1,7 @@
 //! Reads entries from the server, and compares each with its leaf, which this program has verified when it opened the
 //! log, or has written since.
 
-use std::sync::{Arc, OnceLock, PoisonError, RwLock};
+use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use kurrentdb::RecordedEvent;
 use strongroom_ledger::{ChainError, Digest, Head, Position, Tile};
@@ -13,9 +13,8 @@ use tokio::sync::watch;
 
 use super::connection::{Connection, ReadFailure};
 use super::index::{Index, OutcomeLocation};
-use super::opening::missing_stream;
 use super::record;
-use super::refusals::{fetch, tombstone};
+use super::refusals::fetch;
 
 /// A page is requested at most so often if the connection is lost.
 const MAX_ATTEMPTS: usize = 3;
@@ -26,8 +25,6 @@ pub(super) struct Shared {
     /// The name of the stream with refusals.
     pub(super) refusals_stream: String,
     pub(super) index: RwLock<Index>,
-    /// The reason why nothing can be written any more.
-    pub(super) stopped: OnceLock<String>,
 }
 
 /// The part of the log that only reads. A subscription has a clone of it.
@@ -42,13 +39,12 @@ impl Shared {
         read(&self.index.read().unwrap_or_else(PoisonError::into_inner))
     }
 
+    pub(super) fn index_mut(&self) -> RwLockWriteGuard<'_, Index> {
+        self.index.write().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn read_error(&self, position: Position, failure: ReadFailure) -> ReadError {
-        let stream = &self.connection.address.stream;
-        match failure {
-            ReadFailure::NotFound => missing_stream(position, stream),
-            ReadFailure::Tombstone => tombstone(stream),
-            ReadFailure::Unavailable(reason) => ReadError::Unavailable { reason },
-        }
+        failure.at(&self.connection.address.stream, position)
     }
 
     /// Returns `count` records, starting at `from`, or fewer if they are large.

@@ -73,14 +73,14 @@ impl Outcome {
 
 impl Event {
     /// `outcome` is given if the request had an idempotency key.
-    pub(super) fn of(row: Row, outcome: Option<&Outcome>) -> Result<Self, String> {
+    pub(super) fn of(row: &Row, outcome: Option<&Outcome>) -> Result<Self, String> {
         let r#type = command_name(&row.payload).into_owned();
-        let mut metadata = row.entry;
+        let mut metadata = row.entry.clone();
         if let Some(outcome) = outcome {
             metadata.push(b'\n');
             metadata.extend_from_slice(&outcome.line()?);
         }
-        Ok(Self { r#type, data: row.payload.into(), metadata: metadata.into() })
+        Ok(Self { r#type, data: row.payload.clone().into(), metadata: metadata.into() })
     }
 
     /// The same event always has the same id.

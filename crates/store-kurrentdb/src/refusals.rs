@@ -7,7 +7,7 @@
 
 use serde::{Deserialize, Serialize};
 use strongroom_ledger::{Digest, Head, Position};
-use strongroom_store::{OpenError, RawOutcome, ReadError, StoredOutcome};
+use strongroom_store::{Idempotency, OpenError, RawOutcome, ReadError, StoredOutcome};
 use uuid::Uuid;
 
 use super::connection::{AppendFailure, Connection, ReadFailure};
@@ -23,7 +23,7 @@ const MAX_ATTEMPTS: usize = 5;
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Refusal {
-    judged: Head,
+    decided_after: Head,
     outcome: Outcome,
 }
 
@@ -39,7 +39,7 @@ pub(super) struct StoredRefusal {
     /// The hash of caller and idempotency key.
     pub(super) name: Digest,
     /// The log's head when the refusal was decided.
-    pub(super) judged: Head,
+    pub(super) decided_after: Head,
 }
 
 pub(super) struct Refusals {
@@ -51,7 +51,7 @@ pub(super) struct Refusals {
 impl Refusals {
     /// The stream for the log in stream `ledger`.
     pub(super) fn of(ledger: &str) -> Self {
-        Self { stream: format!("{ledger}-outcomes"), last: None }
+        Self { stream: format!("{ledger}-refusals"), last: None }
     }
 
     pub(super) fn stream(&self) -> &str {
@@ -107,10 +107,10 @@ impl Refusals {
             }
             record::check_id(&event).map_err(|why| self.damaged(next, &why))?;
             if event.event_type == OUTCOME {
-                let Refusal { judged, outcome } =
+                let Refusal { decided_after, outcome } =
                     parse(&event.data).map_err(|why| self.damaged(next, &why))?;
                 let name = Outcome::name(&outcome.caller, &outcome.key);
-                refusals.push(StoredRefusal { revision: next, name, judged });
+                refusals.push(StoredRefusal { revision: next, name, decided_after });
             } else if event.event_type != OPENED {
                 return Err(
                     self.damaged(next, "the event is not an outcome: another program wrote it")
@@ -149,14 +149,16 @@ impl Refusals {
         damaged(&self.stream, revision, reason)
     }
 
-    /// Stores all refusals or none, and returns the revision of the first.
+    /// Stores all refusals or none, and returns the revision of the first. `decided_after` is the log's head after their batch.
     pub(super) async fn store(
         &mut self,
         connection: &Connection,
-        refusals: Vec<(Head, Outcome)>,
+        decided_after: Head,
+        requests: &[&Idempotency],
     ) -> Result<u64, AppendFailure> {
-        let events = refusals.into_iter().map(|(judged, outcome)| {
-            event(OUTCOME, &Refusal { judged, outcome }).map_err(AppendFailure::Unknown)
+        let events = requests.iter().map(|request| {
+            let outcome = Outcome::of(request);
+            event(OUTCOME, &Refusal { decided_after, outcome }).map_err(AppendFailure::Unknown)
         });
         let events = events.collect::<Result<Vec<_>, _>>()?;
         let first = self.last.map_or(0, |last| last.saturating_add(1));

@@ -7,10 +7,12 @@ use std::{
     str::FromStr,
 };
 
+use serde::Deserialize;
 use thiserror::Error;
 use ureq::http::Uri;
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
 pub enum Address {
     /// Its certificate is checked against the configured authorities.
     Tls(Uri),
@@ -69,6 +71,14 @@ impl FromStr for Address {
             "http" => Err(AddressError::Unencrypted(text.to_owned())),
             _ => Err(malformed()),
         }
+    }
+}
+
+impl TryFrom<String> for Address {
+    type Error = AddressError;
+
+    fn try_from(text: String) -> Result<Self, AddressError> {
+        text.parse()
     }
 }
 

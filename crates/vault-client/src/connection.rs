@@ -1,6 +1,7 @@
 //! Sends requests to one Vault server.
 
 use std::{
+    num::NonZeroU64,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -8,7 +9,7 @@ use std::{
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::{Deserialize, Deserializer, de::DeserializeOwned};
 use serde_json::Value;
 use strongroom_secrets::{SecretText, read_secret_text};
 use ureq::{
@@ -39,29 +40,45 @@ pub(crate) const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 /// All characters but the unreserved ones of RFC 3986, section 2.3.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
-#[derive(Debug, Clone)]
-pub struct VaultSettings {
+/// A Vault or OpenBao server, or an agent on this machine: the table `[vault]` of a configuration.
+#[derive(Debug, Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct VaultConfig {
     pub address: Address,
     /// PEM file with the certificate authorities. Required for `https`, not allowed otherwise.
     pub ca_certificate: Option<PathBuf>,
     /// File with the token, mode 0600. `None` if an agent adds the token.
     pub token_file: Option<PathBuf>,
     /// The path at which the transit engine is mounted.
+    #[serde(default = "default_mount")]
     pub mount: String,
     /// Only Vault Enterprise and OpenBao have namespaces.
     pub namespace: Option<String>,
     /// The time limit for one request.
-    pub time_limit: Duration,
+    #[serde(rename = "timeout_s", default = "default_timeout", deserialize_with = "seconds")]
+    pub timeout: Duration,
+}
+
+fn default_mount() -> String {
+    "transit".to_owned()
+}
+
+const fn default_timeout() -> Duration {
+    Duration::from_secs(3)
+}
+
+fn seconds<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Duration, D::Error> {
+    Ok(Duration::from_secs(NonZeroU64::deserialize(deserializer)?.get()))
 }
 
 pub struct Vault {
-    settings: VaultSettings,
+    settings: VaultConfig,
     client: Agent,
 }
 
 impl Vault {
     /// Reads the certificate authorities. Doesn't connect, because Vault may be unavailable.
-    pub fn new(settings: VaultSettings) -> Result<Self, VaultError> {
+    pub fn new(settings: VaultConfig) -> Result<Self, VaultError> {
         #[expect(deprecated, reason = "`ring` has no post-quantum key exchange (decision 0033)")]
         let tls = TlsConfig::builder()
             .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
@@ -72,7 +89,7 @@ impl Vault {
             .https_only(matches!(settings.address, Address::Tls(_)))
             .max_redirects(0)
             .proxy(None)
-            .timeout_global(Some(settings.time_limit))
+            .timeout_global(Some(settings.timeout))
             // The body of a refusal has Vault's reasons.
             .http_status_as_error(false)
             // The buffers of an idle connection would keep the token and the last response in
@@ -192,7 +209,7 @@ struct Answer<T> {
 }
 
 /// Returns the only authorities that count. An address without TLS has none.
-fn authorities(settings: &VaultSettings) -> Result<Vec<Certificate<'static>>, VaultError> {
+fn authorities(settings: &VaultConfig) -> Result<Vec<Certificate<'static>>, VaultError> {
     match (&settings.address, &settings.ca_certificate) {
         (Address::Tls(_), Some(path)) => read_authorities(path),
         (Address::Tls(_), None) => {

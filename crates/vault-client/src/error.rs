@@ -6,16 +6,12 @@ use serde::Deserialize;
 use strongroom_secrets::SecretFileError;
 use thiserror::Error;
 
-use crate::AddressError;
-
 /// The longest part of Vault's own error text that is shown, in characters.
 const MAX_ERROR: usize = 160;
 
 /// Why a request to Vault failed. Repeating it is always safe.
 #[derive(Debug, Error)]
 pub enum VaultError {
-    #[error(transparent)]
-    Address(#[from] AddressError),
     #[error("cannot use {} as Vault's certificate authority: {what}", path.display())]
     Authority { path: PathBuf, what: String },
     /// The combination of address and certificate authority is wrong.

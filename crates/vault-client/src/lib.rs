@@ -9,15 +9,15 @@
 //! ```no_run
 //! use std::time::Duration;
 //! use strongroom_secrets::Secret;
-//! use strongroom_vault_client::{Vault, VaultSettings};
+//! use strongroom_vault_client::{Vault, VaultConfig};
 //!
-//! let vault = Vault::new(VaultSettings {
+//! let vault = Vault::new(VaultConfig {
 //!     address: "https://vault.example:8200".parse()?,
 //!     ca_certificate: Some("vault-ca.pem".into()),
 //!     token_file: Some("vault-token".into()),
 //!     mount: "transit".to_owned(),
 //!     namespace: None,
-//!     time_limit: Duration::from_secs(3),
+//!     timeout: Duration::from_secs(3),
 //! })?;
 //! vault.make_wrapping_key("signer-1")?;
 //! let data_key = Secret::new(vec![7; 32]);
@@ -31,7 +31,7 @@
 //!
 //! # Where to start
 //!
-//! - [`VaultSettings`]: where Vault is, and how to log in.
+//! - [`VaultConfig`]: where Vault is, and how to log in.
 //! - [`Vault`]: creates keys, and uses them. Its functions block.
 //! - [`VaultError`]: why a request failed.
 
@@ -42,7 +42,7 @@ mod socket;
 mod transit;
 
 pub use address::{Address, AddressError};
-pub use connection::{Vault, VaultSettings};
+pub use connection::{Vault, VaultConfig};
 pub use error::VaultError;
 
 #[cfg(test)]

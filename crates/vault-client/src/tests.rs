@@ -14,7 +14,7 @@ use std::{
 use ureq::http::Method;
 
 use crate::{
-    Address, AddressError, Vault, VaultError, VaultSettings, connection::MAX_RESPONSE_BYTES,
+    Address, AddressError, Vault, VaultConfig, VaultError, connection::MAX_RESPONSE_BYTES,
 };
 
 #[test]
@@ -54,14 +54,14 @@ fn an_address_must_use_https_or_be_on_this_machine() {
     }
 }
 
-fn settings(address: &str, ca: Option<&Path>) -> VaultSettings {
-    VaultSettings {
+fn settings(address: &str, ca: Option<&Path>) -> VaultConfig {
+    VaultConfig {
         address: address.parse().unwrap(),
         ca_certificate: ca.map(Into::into),
         token_file: None,
         mount: "team/transit".to_owned(),
         namespace: None,
-        time_limit: Duration::from_secs(1),
+        timeout: Duration::from_secs(1),
     }
 }
 
@@ -109,7 +109,7 @@ fn answered_with(response: &str) -> Result<Vec<u8>, VaultError> {
     let listener = UnixListener::bind(&socket).unwrap();
     let address = format!("unix:{}", socket.display());
     let vault =
-        Vault::new(VaultSettings { token_file: Some(token_file), ..settings(&address, None) })
+        Vault::new(VaultConfig { token_file: Some(token_file), ..settings(&address, None) })
             .unwrap();
     thread::scope(|scope| {
         let server = scope.spawn(|| {

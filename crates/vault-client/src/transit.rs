@@ -54,15 +54,7 @@ impl Vault {
     /// Checks that `name` is an AES-256-GCM key that can't be exported, backed up in plain text, or
     /// deleted.
     pub fn check_wrapping_key(&self, name: &str) -> Result<(), VaultError> {
-        let key = self.key(name)?;
-        let unsuitable = |what| Err(VaultError::Unsuitable { key: name.to_owned(), what });
-        if key.kind != AES {
-            return unsuitable("it is not of type aes256-gcm96");
-        }
-        if key.derived {
-            return unsuitable("it is derived: create it without derived=true");
-        }
-        check_confined(name, &key)
+        self.confined_key(name, AES).map(drop)
     }
 
     /// Creates an AES-256-GCM key that Vault never exports. Safe to repeat.
@@ -132,15 +124,8 @@ impl Vault {
     /// Returns the public key of `name` if it is an Ed25519 key that can't be exported, backed up
     /// in plain text, or deleted.
     pub fn ed25519(&self, name: &str) -> Result<[u8; 32], VaultError> {
-        let key = self.key(name)?;
+        let key = self.confined_key(name, ED25519)?;
         let unsuitable = |what| VaultError::Unsuitable { key: name.to_owned(), what };
-        if key.kind != ED25519 {
-            return Err(unsuitable("it is not of type ed25519"));
-        }
-        if key.derived {
-            return Err(unsuitable("it is derived"));
-        }
-        check_confined(name, &key)?;
         let first = key.keys.get(&VERSION.to_string());
         let first = first.ok_or_else(|| unsuitable("its first version was deleted"))?;
         let public = first.get("public_key").and_then(Value::as_str);
@@ -171,25 +156,35 @@ impl Vault {
         Ok(raw)
     }
 
+    /// Checks the key's settings as Vault reports them, because another key may have the name.
+    fn confined_key(&self, name: &str, kind: &str) -> Result<Key, VaultError> {
+        let key = self.key(name)?;
+        let wrong_type = if kind == AES {
+            "it is not of type aes256-gcm96"
+        } else {
+            "it is not of type ed25519"
+        };
+        let faults = [
+            (key.kind != kind, wrong_type),
+            (key.derived, "it is derived: create it without derived=true"),
+            (key.exportable, "it is exportable, so its secret could be read"),
+            (
+                key.allow_plaintext_backup,
+                "allow_plaintext_backup is set, so its secret could be read",
+            ),
+            (
+                key.imported == Some(true),
+                "it was imported, so copies of it may exist outside of Vault",
+            ),
+            (key.deletion_allowed, "deletion_allowed is set, so one request could destroy it"),
+        ];
+        match faults.into_iter().find(|(is_present, _)| *is_present) {
+            Some((_, what)) => Err(VaultError::Unsuitable { key: name.to_owned(), what }),
+            None => Ok(key),
+        }
+    }
+
     fn key(&self, name: &str) -> Result<Key, VaultError> {
         self.ask(Method::GET, &format!("keys/{name}"), name, None)
     }
-}
-
-/// Checks the key's settings as Vault reports them, because another key may have the name.
-fn check_confined(name: &str, key: &Key) -> Result<(), VaultError> {
-    let unsuitable = |what| Err(VaultError::Unsuitable { key: name.to_owned(), what });
-    if key.exportable {
-        return unsuitable("it is exportable, so its secret could be read");
-    }
-    if key.allow_plaintext_backup {
-        return unsuitable("allow_plaintext_backup is set, so its secret could be read");
-    }
-    if key.imported == Some(true) {
-        return unsuitable("it was imported, so copies of it may exist outside of Vault");
-    }
-    if key.deletion_allowed {
-        return unsuitable("deletion_allowed is set, so one request could destroy it");
-    }
-    Ok(())
 }

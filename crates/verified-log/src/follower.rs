@@ -3,7 +3,7 @@
 //! An institution can't take back what it has shown. If the newest copied entry is missing later, the log was
 //! *rewound*. If there is another entry in its place, or witnesses signed another tree, it was *forked*.
 
-use crate::{Client, PAGE, unreadable};
+use crate::{Client, PAGE};
 use std::{
     path::Path,
     sync::{Arc, PoisonError, RwLock},
@@ -246,9 +246,7 @@ impl<K: CopyStorage> Follower<K> {
     fn read_all(&mut self, mut export: Source, checkpoint: Option<&Path>) -> Result<(), Finding> {
         let size_before = self.size();
         let mut position = 0_u64;
-        loop {
-            let raw = export.read().map_err(|error| Finding::of(error.fault(), error.to_string()));
-            let Some(raw) = raw? else { break };
+        while let Some(raw) = export.read()? {
             position = position.saturating_add(1);
             if position > size_before {
                 self.add(raw.pair)?;
@@ -265,7 +263,7 @@ impl<K: CopyStorage> Follower<K> {
         self.store()?;
         let Some(path) = checkpoint else { return Ok(()) };
         let text = std::fs::read_to_string(path);
-        let text = text.map_err(|error| unreadable(format!("{}: {error}", path.display())))?;
+        let text = text.map_err(|error| Finding::io(path, error))?;
         self.check_checkpoint(&text)
     }
 
@@ -275,7 +273,7 @@ impl<K: CopyStorage> Follower<K> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
         let runtime = match runtime {
             Ok(runtime) => runtime,
-            Err(error) => return unreadable(error.to_string()),
+            Err(error) => return Finding::unreadable(error),
         };
         // The first time, the server answers at once, so that the copy is soon known to be complete.
         let mut wait_s = 0;

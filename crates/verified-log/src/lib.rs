@@ -58,10 +58,3 @@ mod follower;
 
 pub use client::{AskError, Client, Identity, PAGE, Sign};
 pub use follower::{CopyStorage, Follower, Verified, VerifiedLog};
-
-use strongroom_replay::{Fault, Finding};
-
-/// An error that another attempt or configuration may solve.
-pub fn unreadable(message: impl Into<String>) -> Finding {
-    Finding::of(Fault::Unreadable, message)
-}

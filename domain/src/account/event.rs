@@ -8,44 +8,58 @@ use crate::{
 use serde::{Deserialize, Serialize};
 
 events! {
-    AccountEvent {
-        Opened = "account.opened";
-        /// The account has money that its client doesn't get, and can pay only one address.
-        Restricted = "account.restricted";
-        /// Money moved between accounts of the ledger, without a hold.
-        Posted = "account.posted";
-        /// Part of the balance is reserved for a transfer.
-        HoldPlaced = "account.hold-placed";
-        /// More is reserved, because the transfer's fee cap was raised.
-        HoldRaised = "account.hold-raised";
-        /// The transfer is final. What it took has moved, and the rest is available again.
-        HoldPosted = "account.hold-posted";
-        /// The transfer ended without a payment, so the whole hold is available again.
-        HoldVoided = "account.hold-voided";
-        /// A supervisor asked for the client's name. The institution answers outside the log.
-        NameRequested = "account.name-requested";
+    AccountEvent:
+
+    pub struct Opened = "account.opened" {
+        pub client: ClientId,
+        pub asset: Asset,
     }
-}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Opened {
-    pub client: ClientId,
-    pub asset: Asset,
-}
+    /// The account has money that its client doesn't get, and can pay only one address.
+    pub struct Restricted = "account.restricted" {
+        pub only_to: Address,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Restricted {
-    pub only_to: Address,
-}
+    /// Money moved between accounts of the ledger, without a hold.
+    pub struct Posted = "account.posted" {
+        pub cause: Cause,
+        pub asset: Asset,
+        pub entries: Vec<JournalEntry>,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Posted {
-    pub cause: Cause,
-    pub asset: Asset,
-    pub entries: Vec<JournalEntry>,
+    /// Part of the balance is reserved for a transfer.
+    pub struct HoldPlaced = "account.hold-placed" {
+        pub transfer: TransferId,
+        /// Amount and fee cap together. A transfer of a token has a separate hold for the fee cap.
+        pub amount: Amount,
+    }
+
+    /// More is reserved, because the transfer's fee cap was raised.
+    pub struct HoldRaised = "account.hold-raised" {
+        pub transfer: TransferId,
+        /// The new total: amount and raised fee cap together.
+        pub amount: Amount,
+    }
+
+    /// The transfer is final. What it took has moved, and the rest is available again.
+    pub struct HoldPosted = "account.hold-posted" {
+        pub transfer: TransferId,
+        pub asset: Asset,
+        /// Payment and fee. The client never pays more than the hold.
+        pub entries: Vec<JournalEntry>,
+    }
+
+    /// The transfer ended without a payment, so the whole hold is available again.
+    pub struct HoldVoided = "account.hold-voided" {
+        pub transfer: TransferId,
+    }
+
+    /// A supervisor asked for the client's name. The institution answers outside the log.
+    pub struct NameRequested = "account.name-requested" {
+        pub person: PersonId,
+        /// For example a case number. No personal data, because the log is never erased.
+        pub reason: String,
+    }
 }
 
 /// The reason why money moved without a hold.
@@ -105,43 +119,4 @@ pub enum Purpose {
     Sweep,
     /// A trade, a fee, interest or a payment between clients.
     Booking,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct HoldPlaced {
-    pub transfer: TransferId,
-    /// Amount and fee cap together. A transfer of a token has a separate hold for the fee cap.
-    pub amount: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct HoldRaised {
-    pub transfer: TransferId,
-    /// The new total: amount and raised fee cap together.
-    pub amount: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct HoldPosted {
-    pub transfer: TransferId,
-    pub asset: Asset,
-    /// Payment and fee. The client never pays more than the hold.
-    pub entries: Vec<JournalEntry>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct HoldVoided {
-    pub transfer: TransferId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct NameRequested {
-    pub person: PersonId,
-    /// For example a case number. No personal data, because the log is never erased.
-    pub reason: String,
 }

@@ -5,10 +5,7 @@
 
 mod event;
 
-pub use event::{
-    AccountEvent, Cause, HoldPlaced, HoldPosted, HoldRaised, HoldVoided, JournalEntry,
-    LedgerAccount, NameRequested, Opened, Posted, Purpose, Restricted,
-};
+pub use event::*;
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, ClientId, Corrupt, DepositId, Refusal, Rule,
@@ -112,32 +109,29 @@ pub enum Command {
         amount: Amount,
     },
     /// Books a final transfer.
-    PostHold {
-        account: AccountId,
-        transfer: TransferId,
-        wallet: WalletId,
-        /// What reached the destination. Zero if the transaction failed and still cost a fee.
-        paid: Amount,
-        /// The part of the network's fee that the hold pays.
-        fee: Amount,
-        /// The rest of the fee, which the institution bears.
-        institution_share: Amount,
-    },
+    PostHold(Charge),
     /// Reserves again what a payment had taken, because a reorganisation undid it.
-    Restore {
-        account: AccountId,
-        transfer: TransferId,
-        wallet: WalletId,
-        /// Payment and fee together, as far as the hold paid for them.
-        amount: Amount,
-        institution_share: Amount,
-    },
+    Restore(Charge),
     /// Releases the hold of a transfer that ended without a payment.
     VoidHold {
         transfer: TransferId,
     },
     /// Records that a supervisor asked for the client's name.
     RequestName(NameRequested),
+}
+
+/// What a final transaction takes from one account, and from the institution.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Charge {
+    pub account: AccountId,
+    pub transfer: TransferId,
+    pub wallet: WalletId,
+    /// What reached the destination. Zero if the transaction failed and still cost a fee.
+    pub paid: Amount,
+    /// The part of the network's fee that the hold pays.
+    pub fee: Amount,
+    /// What is above the approved fee cap or above the hold, which the institution bears.
+    pub institution_share: Amount,
 }
 
 fn overflow() -> Refusal {
@@ -175,6 +169,8 @@ impl ClaimTotals {
 }
 
 impl Account {
+    pub(crate) const UNKNOWN: Self = Self(None);
+
     /// Refuses if there is no such account.
     pub fn claim(&self) -> Result<&Claim, Refusal> {
         self.0.as_ref().ok_or_else(|| Refusal::new(Rule::AccountState, "there is no such account"))
@@ -189,37 +185,7 @@ impl Claim {
 
     /// The balance that is not reserved.
     pub fn available(&self) -> Amount {
-        self.total.checked_sub(self.pending).unwrap_or(Amount::ZERO)
-    }
-
-    /// Returns `None` if `change` does, which means that the log is damaged.
-    fn change_restrictions(
-        &mut self,
-        change: impl FnOnce(&mut Restrictions) -> Option<()>,
-    ) -> Option<()> {
-        let restrictions = self.restrictions.get_or_insert_default();
-        change(restrictions)?;
-        if **restrictions == UNRESTRICTED {
-            self.restrictions = None;
-        }
-        Some(())
-    }
-
-    /// Returns `None` if the transfer already has a hold, which means that the log is damaged.
-    fn add_hold(&mut self, hold: &HoldPlaced) -> Option<()> {
-        self.change_restrictions(|restrictions| {
-            restrictions.pending = restrictions.pending.checked_add(hold.amount)?;
-            restrictions.holds.insert(hold.transfer, hold.amount).is_none().then_some(())
-        })
-    }
-
-    /// Returns `None` if the transfer has no hold, which means that the log is damaged.
-    fn remove_hold(&mut self, transfer: TransferId) -> Option<()> {
-        self.change_restrictions(|restrictions| {
-            restrictions.pending =
-                restrictions.pending.checked_sub(restrictions.holds.remove(&transfer)?)?;
-            Some(())
-        })
+        self.total.saturating_sub(self.pending)
     }
 
     /// Credits a deposit or a booking, which covers the client's shortfall first.
@@ -253,12 +219,12 @@ impl Claim {
                 "a reorganisation took back {} that was already spent: cover that first",
                 self.shortfall
             );
-            return Err(Refusal::new(Rule::AccountShortfall, reason));
+            return Rule::AccountShortfall.refuse(reason);
         }
         if amount > self.available() {
             let reason =
                 format!("{spending}, but only {} of {} is available", self.available(), self.asset);
-            return Err(Refusal::new(Rule::AccountOverdraw, reason));
+            return Rule::AccountOverdraw.refuse(reason);
         }
         Ok(())
     }
@@ -292,10 +258,10 @@ impl Claim {
         if asset != self.asset {
             let reason =
                 format!("the account is in {}, but the transfer is in {asset}", self.asset);
-            return Err(Refusal::new(Rule::AccountState, reason));
+            return Rule::AccountState.refuse(reason);
         }
         if self.holds.contains_key(&transfer) {
-            return Err(Refusal::new(Rule::HoldState, "this transfer already has a hold"));
+            return Rule::HoldState.refuse("this transfer already has a hold");
         }
         self.check_available(amount, &format!("amount and fee cap are {amount} together"))?;
         Ok(vec![HoldPlaced { transfer, amount }.into()])
@@ -310,7 +276,7 @@ impl Claim {
         let Some(more) = amount.checked_sub(hold).filter(|more| !more.is_zero()) else {
             let reason =
                 format!("the hold is {hold} already: it can only be raised, not set to {amount}");
-            return Err(Refusal::new(Rule::HoldState, reason));
+            return Rule::HoldState.refuse(reason);
         };
         if more > self.available() {
             let reason = format!(
@@ -318,27 +284,20 @@ impl Claim {
                 self.available(),
                 self.asset
             );
-            return Err(Refusal::new(Rule::AccountOverdraw, reason));
+            return Rule::AccountOverdraw.refuse(reason);
         }
         Ok(vec![HoldRaised { transfer, amount }.into()])
     }
 
     /// Books a final transfer, and releases the rest of its hold.
-    fn post_hold(
-        &self,
-        account: AccountId,
-        transfer: TransferId,
-        wallet: WalletId,
-        paid: Amount,
-        fee: Amount,
-        institution_share: Amount,
-    ) -> Result<Vec<AccountEvent>, Refusal> {
+    fn post_hold(&self, charge: Charge) -> Result<Vec<AccountEvent>, Refusal> {
+        let Charge { account, transfer, wallet, paid, fee, institution_share } = charge;
         let hold = self.hold(transfer)?;
         let taken = paid.checked_add(fee).ok_or_else(overflow)?;
         if taken > hold {
             let reason =
                 format!("the transfer took {taken}, which is more than its hold of {hold}");
-            return Err(Refusal::new(Rule::HoldState, reason));
+            return Rule::HoldState.refuse(reason);
         }
         let client = LedgerAccount::Client(account);
         let custody = LedgerAccount::Custody(wallet);
@@ -351,13 +310,9 @@ impl Claim {
     }
 
     /// Undoes a payment and places its hold again, so the available balance stays the same.
-    fn restore(
-        &self,
-        account: AccountId,
-        wallet: WalletId,
-        hold: HoldPlaced,
-        institution_share: Amount,
-    ) -> Result<Vec<AccountEvent>, Refusal> {
+    fn restore(&self, charge: Charge) -> Result<Vec<AccountEvent>, Refusal> {
+        let Charge { account, transfer, wallet, paid, fee, institution_share } = charge;
+        let hold = HoldPlaced { transfer, amount: paid.checked_add(fee).ok_or_else(overflow)? };
         self.total.checked_add(hold.amount).ok_or_else(overflow)?;
         let client = LedgerAccount::Client(account);
         let custody = LedgerAccount::Custody(wallet);
@@ -375,26 +330,56 @@ impl Claim {
             .ok_or_else(|| Refusal::new(Rule::HoldState, "this transfer has no hold"))
     }
 
-    /// Returns `None` if the entries don't fit this claim, which means that the log is damaged.
-    fn post_entries(&mut self, entries: &[JournalEntry]) -> Option<()> {
+    /// Returns `None` if the event doesn't fit this claim, which means that the log is damaged.
+    fn evolve(&mut self, event: &AccountEvent) -> Option<()> {
+        let restrictions = self.restrictions.get_or_insert_default();
+        let mut entries: &[JournalEntry] = &[];
+        match event {
+            AccountEvent::Opened(_) => return None,
+            AccountEvent::Restricted(restricted) => {
+                restrictions.only_to = Some(restricted.only_to.clone());
+            }
+            AccountEvent::Posted(posted) => entries = &posted.entries,
+            AccountEvent::HoldPlaced(hold) => restrictions.add_hold(hold.transfer, hold.amount)?,
+            AccountEvent::HoldRaised(raised) => {
+                restrictions.remove_hold(raised.transfer)?;
+                restrictions.add_hold(raised.transfer, raised.amount)?;
+            }
+            AccountEvent::HoldPosted(posted) => {
+                restrictions.remove_hold(posted.transfer)?;
+                entries = &posted.entries;
+            }
+            AccountEvent::HoldVoided(voided) => restrictions.remove_hold(voided.transfer)?,
+            AccountEvent::NameRequested(_) => {}
+        }
+        let shortfall = &mut restrictions.shortfall;
         for entry in entries {
             match entry.debit {
                 LedgerAccount::Client(_) => self.total = self.total.checked_sub(entry.amount)?,
-                LedgerAccount::Shortfall(_) => self.change_restrictions(|restrictions| {
-                    restrictions.shortfall = restrictions.shortfall.checked_add(entry.amount)?;
-                    Some(())
-                })?,
+                LedgerAccount::Shortfall(_) => *shortfall = shortfall.checked_add(entry.amount)?,
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
             match entry.credit {
                 LedgerAccount::Client(_) => self.total = self.total.checked_add(entry.amount)?,
-                LedgerAccount::Shortfall(_) => self.change_restrictions(|restrictions| {
-                    restrictions.shortfall = restrictions.shortfall.checked_sub(entry.amount)?;
-                    Some(())
-                })?,
+                LedgerAccount::Shortfall(_) => *shortfall = shortfall.checked_sub(entry.amount)?,
                 LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
             }
         }
+        self.restrictions.take_if(|restrictions| **restrictions == UNRESTRICTED);
+        Some(())
+    }
+}
+
+impl Restrictions {
+    /// Returns `None` if the transfer already has a hold.
+    fn add_hold(&mut self, transfer: TransferId, amount: Amount) -> Option<()> {
+        self.pending = self.pending.checked_add(amount)?;
+        self.holds.insert(transfer, amount).is_none().then_some(())
+    }
+
+    /// Returns `None` if the transfer has no hold.
+    fn remove_hold(&mut self, transfer: TransferId) -> Option<()> {
+        self.pending = self.pending.checked_sub(self.holds.remove(&transfer)?)?;
         Some(())
     }
 }
@@ -420,7 +405,7 @@ impl Aggregate for Account {
                 Ok(vec![Opened { client, asset }.into()])
             }
             Command::Open { .. } => {
-                Err(Refusal::new(Rule::IdTaken, "there is an account with this id already"))
+                Rule::IdTaken.refuse("there is an account with this id already")
             }
             Command::Restrict(restricted) => {
                 self.claim()?;
@@ -428,12 +413,8 @@ impl Aggregate for Account {
             }
             Command::Credit { account, deposit, wallet, amount } => {
                 let claim = self.claim()?;
-                let entries = claim.credit(
-                    account,
-                    LedgerAccount::Custody(wallet),
-                    amount,
-                    Purpose::Deposit,
-                )?;
+                let custody = LedgerAccount::Custody(wallet);
+                let entries = claim.credit(account, custody, amount, Purpose::Deposit)?;
                 Ok(vec![claim.posted(Cause::Deposit(deposit), entries)])
             }
             Command::Reverse { account, deposit, wallet, amount } => {
@@ -458,13 +439,8 @@ impl Aggregate for Account {
                 self.claim()?.place_hold(transfer, asset, amount)
             }
             Command::RaiseHold { transfer, amount } => self.claim()?.raise_hold(transfer, amount),
-            Command::PostHold { account, transfer, wallet, paid, fee, institution_share } => {
-                self.claim()?.post_hold(account, transfer, wallet, paid, fee, institution_share)
-            }
-            Command::Restore { account, transfer, wallet, amount, institution_share } => {
-                let hold = HoldPlaced { transfer, amount };
-                self.claim()?.restore(account, wallet, hold, institution_share)
-            }
+            Command::PostHold(charge) => self.claim()?.post_hold(charge),
+            Command::Restore(charge) => self.claim()?.restore(charge),
             Command::VoidHold { transfer } => {
                 self.claim()?.hold(transfer)?;
                 Ok(vec![HoldVoided { transfer }.into()])
@@ -478,43 +454,13 @@ impl Aggregate for Account {
     }
 
     fn evolve(&mut self, event: &AccountEvent, _time: Timestamp) -> Result<(), Corrupt> {
-        use AccountEvent as E;
-        let state = if self.0.is_some() { "open" } else { "unknown" };
-        let corrupt = || Corrupt { aggregate: Self::KIND, state, event: event.kind() };
+        let corrupt = |state| Corrupt { aggregate: Self::KIND, state, event: event.kind() };
         match (&mut self.0, event) {
-            (none @ None, E::Opened(Opened { client, asset })) => {
-                *none = Some(Claim {
-                    client: *client,
-                    asset: *asset,
-                    total: Amount::ZERO,
-                    restrictions: None,
-                });
+            (None, &AccountEvent::Opened(Opened { client, asset })) => {
+                self.0 = Some(Claim { client, asset, total: Amount::ZERO, restrictions: None });
             }
-            (Some(claim), E::Restricted(Restricted { only_to })) => {
-                let restrict_to = |restrictions: &mut Restrictions| {
-                    restrictions.only_to = Some(only_to.clone());
-                    Some(())
-                };
-                claim.change_restrictions(restrict_to).ok_or_else(corrupt)?;
-            }
-            (Some(claim), E::Posted(posted)) => {
-                claim.post_entries(&posted.entries).ok_or_else(corrupt)?;
-            }
-            (Some(claim), E::HoldPlaced(hold)) => claim.add_hold(hold).ok_or_else(corrupt)?,
-            (Some(claim), E::HoldRaised(HoldRaised { transfer, amount })) => {
-                claim.remove_hold(*transfer).ok_or_else(corrupt)?;
-                let raised = HoldPlaced { transfer: *transfer, amount: *amount };
-                claim.add_hold(&raised).ok_or_else(corrupt)?;
-            }
-            (Some(claim), E::HoldPosted(posted)) => {
-                claim.remove_hold(posted.transfer).ok_or_else(corrupt)?;
-                claim.post_entries(&posted.entries).ok_or_else(corrupt)?;
-            }
-            (Some(claim), E::HoldVoided(HoldVoided { transfer })) => {
-                claim.remove_hold(*transfer).ok_or_else(corrupt)?;
-            }
-            (Some(_), E::NameRequested(_)) => {}
-            _ => return Err(corrupt()),
+            (None, _) => return Err(corrupt("unknown")),
+            (Some(claim), _) => claim.evolve(event).ok_or_else(|| corrupt("open"))?,
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Tests of a single account. `tests/ledger` tests decisions that involve several aggregates.
 
 use super::*;
-use crate::{Network, scenario::given};
+use crate::{Network, tests::scenario::given};
 use uuid::Uuid;
 
 const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
@@ -50,14 +50,14 @@ fn post(n: u128, paid: u128, fee: u128) -> Command {
     let paid = Amount::new(paid);
     let fee = Amount::new(fee);
     let institution_share = Amount::ZERO;
-    Command::PostHold {
+    Command::PostHold(Charge {
         account: ACCOUNT,
         transfer: transfer(n),
         wallet: WALLET,
         paid,
         fee,
         institution_share,
-    }
+    })
 }
 
 fn credit(units: u128) -> Command {
@@ -126,14 +126,14 @@ fn the_client_does_not_pay_what_the_institution_bears_of_a_fee() {
     let institution_share = Amount::new(1_000);
     let paid = Amount::ZERO;
     let fee = Amount::new(10);
-    let post = Command::PostHold {
+    let post = Command::PostHold(Charge {
         account: ACCOUNT,
         transfer,
         wallet: WALLET,
         paid,
         fee,
         institution_share,
-    };
+    });
     let entries = journal(&[
         (CLIENT, CUSTODY, 10, Purpose::NetworkFee),
         (LedgerAccount::Fees(WALLET), CUSTODY, 1_000, Purpose::NetworkFee),
@@ -149,14 +149,14 @@ fn a_payment_that_a_reorganisation_undid_is_held_again() {
     let paid = HoldPosted { asset: LTC, transfer: transfer(1), entries };
     // Another transfer holds the rest.
     let history = [opened(), deposited(100), held(1, 60), paid.into(), held(2, 45)];
-    let amount = Amount::new(55);
-    let restore = Command::Restore {
+    let restore = Command::Restore(Charge {
         account: ACCOUNT,
         transfer: transfer(1),
         wallet: WALLET,
-        amount,
+        paid: Amount::new(50),
+        fee: Amount::new(5),
         institution_share: Amount::ZERO,
-    };
+    });
     let reversal = journal(&[(CUSTODY, CLIENT, 55, Purpose::Reversal)]);
     let undone = Posted { cause: Cause::Transfer(transfer(1)), asset: LTC, entries: reversal };
     let after =

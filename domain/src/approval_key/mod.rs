@@ -80,13 +80,13 @@ impl ApprovalKey {
 
     /// Checks that the key is valid, and that a passkey's origin belongs to its relying party.
     pub fn check(&self) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::ApprovalKeyInvalid, reason));
         match self {
             Self::Ed25519 { key } if !statement::is_public_key(key) => {
-                refuse(format!("{key} is not an Ed25519 public key"))
+                Rule::ApprovalKeyInvalid.refuse(format!("{key} is not an Ed25519 public key"))
             }
             Self::P256 { key } | Self::WebAuthn { key, .. } if p256_key(key).is_none() => {
-                refuse(format!("{key} is not a compressed P-256 public key of 33 bytes"))
+                let reason = format!("{key} is not a compressed P-256 public key of 33 bytes");
+                Rule::ApprovalKeyInvalid.refuse(reason)
             }
             Self::WebAuthn { credential, rp_id, origin, .. } => {
                 web_authn::check_names(credential, rp_id, origin)

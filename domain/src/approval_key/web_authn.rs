@@ -91,7 +91,7 @@ fn authenticator_data_fits(authenticator_data: &Bytes, rp_id: &str) -> bool {
 
 /// Checks that the names are well-formed, and that the origin belongs to the relying party.
 pub(super) fn check_names(credential: &Bytes, rp_id: &str, origin: &str) -> Result<(), Refusal> {
-    let refuse = |reason: String| Err(Refusal::new(Rule::ApprovalKeyInvalid, reason));
+    let refuse = |reason: String| Rule::ApprovalKeyInvalid.refuse(reason);
     if !(1..=MAX_CREDENTIAL_BYTES).contains(&credential.as_slice().len()) {
         return refuse(format!("a credential id has 1 to {MAX_CREDENTIAL_BYTES} bytes"));
     }

@@ -75,12 +75,12 @@ impl Audited {
     fn check_start_and_date(&self, recorded: &Recorded) -> Result<(), Refusal> {
         let is_founding = matches!(recorded.command, Command::Found(_));
         if (recorded.head.position == Position::FIRST) != is_founding {
-            return refuse(Rule::CharterState, "a log begins with its charter, and has only one");
+            return Rule::CharterState.refuse("a log begins with its charter, and has only one");
         }
         if recorded.time < self.state.time {
             let reason =
                 format!("the entry is dated before the last one, which is of {}", self.state.time);
-            return refuse(Rule::SignerClock, reason);
+            return Rule::SignerClock.refuse(reason);
         }
         Ok(())
     }
@@ -119,8 +119,4 @@ impl Audited {
     ) -> Result<u64, Refusal> {
         standing::demand_by_own_clock(&self.state, transfer, arrived_at, late)
     }
-}
-
-fn refuse<T>(rule: Rule, reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(rule, reason))
 }

@@ -3,7 +3,6 @@
 //! people, keys or the policy may have changed. So everything is checked again by the present
 //! state. `chains` checks the transaction itself.
 
-use super::refuse;
 use crate::{
     Amount, Asset, Intent, ProposalId, Refusal, Rule, State, Timestamp, Tokens, TransferId,
     WalletId, decision,
@@ -105,16 +104,17 @@ pub(super) fn authorised(
     now: Timestamp,
     has_signed_before: bool,
 ) -> Result<Authorised<'_>, Refusal> {
-    let (transfer, request) = decision::find_request(state, id)?;
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     // Once a signature is in the log, nobody needs another one.
     let Transfer::Signing(attempts) = transfer else { return transfer.not_now() };
     if attempts.current.attempt != attempt {
-        return refuse(Rule::AttemptState, format!("attempt {attempt} isn't the current one"));
+        return Rule::AttemptState.refuse(format!("attempt {attempt} isn't the current one"));
     }
     let intent = &request.intent;
     let (holding, key) = check_attempt(state, intent, &attempts.current)?;
     if !holding.funds.is_reserved(id) {
-        return refuse(Rule::WalletReserved, "nothing is set aside for this transfer");
+        return Rule::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     decision::check_frozen(state, intent)?;
     decision::check_released(request, request.delay_s, now)?;
@@ -127,7 +127,7 @@ pub(super) fn authorised(
         // No more signatures for the payment, even if the server goes on asking for them.
         Some(ReturnPurpose::Child { .. }) | None if attempts.is_abandoned() => {
             let reason = "its quorum abandoned it, so only a cancellation can be signed";
-            return refuse(Rule::TransferState, reason);
+            return Rule::TransferState.refuse(reason);
         }
         // Nobody approves internal moves one by one. A quorum has limited what all of them may
         // cost.
@@ -150,7 +150,7 @@ pub(super) fn authorised(
         key,
         receiver: receiver(state, attempts)?,
         attempts,
-        tokens: &state.charter.in_force()?.policy.tokens,
+        tokens: &state.policy()?.tokens,
         cancellation_cap: decision::cancellation_cap(state, attempts),
         delay_s,
     })
@@ -178,11 +178,11 @@ fn find_approval(
 ) -> Result<&Answers, Refusal> {
     let proposal = proposal.and_then(|id| state.proposals.get(&id));
     let Some(Proposal::QuorumReached(answers)) = proposal else {
-        return refuse(Rule::SignerQuorum, "no quorum has approved it");
+        return Rule::SignerQuorum.refuse("no quorum has approved it");
     };
     if valid_at >= answers.opened.approval_ends_at() {
         let reason = format!("its approval expired at {}", answers.opened.approval_ends_at());
-        return refuse(Rule::SignerExpired, reason);
+        return Rule::SignerExpired.refuse(reason);
     }
     check_quorums(state, answers, &answers.opened.quorums)?;
     Ok(answers)
@@ -198,16 +198,14 @@ fn check_approval(
 ) -> Result<u64, Refusal> {
     let answers = find_approval(state, request.proposal, valid_at)?;
     let Subject::Transfer(ProposedTransfer { intent, .. }) = &answers.opened.subject else {
-        return refuse(Rule::SignerQuorum, "the quorum approved something else");
+        return Rule::SignerQuorum.refuse("the quorum approved something else");
     };
     if *intent != request.approved() {
-        return refuse(Rule::SignerQuorum, "the quorum approved another transfer");
+        return Rule::SignerQuorum.refuse("the quorum approved another transfer");
     }
     if Some(answers.opened.maker) != request.maker {
-        return refuse(
-            Rule::SignerQuorum,
-            "the quorum was asked by somebody else than the maker of the transfer",
-        );
+        let reason = "the quorum was asked by somebody else than the maker of the transfer";
+        return Rule::SignerQuorum.refuse(reason);
     }
     decision::check_cleared(state, request, now)?;
     let (quorums, delay_s) = current_demand(state, request, now)?;
@@ -261,8 +259,8 @@ pub(super) fn demand_by_own_clock(
     if arrived_at.is_none() && late.is_empty() {
         return Ok(0);
     }
-    let Some(attempts) = state.transfers.get(&id).and_then(Transfer::attempts) else {
-        return refuse(Rule::TransferState, "the transfer has no attempt");
+    let Some(attempts) = state.transfer(id).attempts() else {
+        return Rule::TransferState.refuse("the transfer has no attempt");
     };
     let request = &attempts.request;
     // A cancellation pays nobody, and limits over time don't concern internal moves.
@@ -277,7 +275,7 @@ pub(super) fn demand_by_own_clock(
     })?;
     match request.proposal.and_then(|id| state.proposals.get(&id)).and_then(Proposal::answers) {
         Some(answers) => check_quorums(state, answers, quorums).map(|()| decided.delay_s),
-        None => refuse(Rule::SignerQuorum, "no quorum has approved it"),
+        None => Rule::SignerQuorum.refuse("no quorum has approved it"),
     }
 }
 
@@ -291,7 +289,7 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
     if request.held()?.iter().all(is_held) {
         Ok(())
     } else {
-        refuse(Rule::HoldState, "the account hasn't set aside the amount and the fee cap")
+        Rule::HoldState.refuse("the account hasn't set aside the amount and the fee cap")
     }
 }
 
@@ -308,7 +306,7 @@ fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<
     if !quorums.satisfied_by(&counted) {
         let valid = quorums.people().intersection(&counted).count();
         let reason = format!("{valid} approvals count, and {} are needed", quorums.approvals());
-        return refuse(Rule::SignerQuorum, reason);
+        return Rule::SignerQuorum.refuse(reason);
     }
     Ok(())
 }

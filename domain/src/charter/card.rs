@@ -1,8 +1,8 @@
 //! The two short texts that people compare when they found a log: a card's digits, and the pin.
 
 use super::{Enrolment, Link};
-use crate::{Bytes, Digest};
-use serde::Deserialize;
+use crate::{Bytes, Digest, TextError, text::as_text};
+use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
@@ -30,13 +30,9 @@ impl Enrolment {
 }
 
 /// The Ed25519 key with which a server or a Lightning gate signs its TLS handshakes. Its text is hexadecimal.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(into = "String", try_from = "String")]
 pub struct TlsPublicKey(pub [u8; 32]);
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a public key: expected 64 lower-case hexadecimal digits")]
-pub struct TlsPublicKeyError;
 
 impl fmt::Display for TlsPublicKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -45,21 +41,17 @@ impl fmt::Display for TlsPublicKey {
 }
 
 impl FromStr for TlsPublicKey {
-    type Err = TlsPublicKeyError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, TlsPublicKeyError> {
-        let bytes: Bytes = text.parse().map_err(|_digits| TlsPublicKeyError)?;
-        bytes.array().map(Self).ok_or(TlsPublicKeyError)
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let key = text.parse().ok().as_ref().and_then(Bytes::array).map(Self);
+        key.ok_or_else(|| {
+            TextError("not a public key: expected 64 lower-case hexadecimal digits".to_owned())
+        })
     }
 }
 
-impl TryFrom<String> for TlsPublicKey {
-    type Error = TlsPublicKeyError;
-
-    fn try_from(text: String) -> Result<Self, TlsPublicKeyError> {
-        text.parse()
-    }
-}
+as_text!(TlsPublicKey);
 
 /// The log that a signer follows, and the server that may connect to it. Its text is `GENESIS:SERVER`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -69,10 +61,6 @@ pub struct LogPin {
     pub server: TlsPublicKey,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("not a pin: expected GENESIS:SERVER, each with 64 lower-case hexadecimal digits")]
-pub struct LogPinError;
-
 impl fmt::Display for LogPin {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.genesis, self.server)
@@ -80,14 +68,15 @@ impl fmt::Display for LogPin {
 }
 
 impl FromStr for LogPin {
-    type Err = LogPinError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, LogPinError> {
-        let (genesis, server) = text.split_once(':').ok_or(LogPinError)?;
-        Ok(Self {
-            genesis: genesis.parse().map_err(|_digits| LogPinError)?,
-            server: server.parse().map_err(|_digits| LogPinError)?,
-        })
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let reason =
+            "not a pin: expected GENESIS:SERVER, each with 64 lower-case hexadecimal digits";
+        let refuse = || TextError(reason.to_owned());
+        let (genesis, server) = text.split_once(':').ok_or_else(refuse)?;
+        let genesis = genesis.parse().map_err(|_digits| refuse())?;
+        Ok(Self { genesis, server: server.parse().map_err(|_digits| refuse())? })
     }
 }
 
@@ -115,7 +104,7 @@ mod tests {
         let pin = LogPin { genesis: Digest([1; 32]), server: TlsPublicKey([2; 32]) };
         assert_eq!(pin.to_string().parse::<LogPin>(), Ok(pin));
         for text in [pin.genesis.to_string(), format!("{}:", pin.genesis), format!("{pin}:{pin}")] {
-            assert_eq!(text.parse::<LogPin>(), Err(LogPinError), "{text}");
+            assert!(text.parse::<LogPin>().unwrap_err().0.starts_with("not a pin"), "{text}");
         }
     }
 }

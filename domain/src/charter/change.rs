@@ -1,4 +1,4 @@
-//! Changes of people, machines, governance, witnesses, programs and the log's keys. A change is made to a copy
+//! Changes of people, machines, governance, witnesses, programs, the log's keys and its edition. A change is made to a copy
 //! of the charter first, and refused if that would be invalid, for example because too few people
 //! could approve something. `governance.rs` says who must approve changes.
 
@@ -55,6 +55,10 @@ pub enum PeopleChange {
         log_key: Bytes,
         log_key_ml_dsa_44: Bytes,
     },
+    /// Puts the rules of a later edition in force, from the next entry on.
+    ChangeEdition {
+        edition: u32,
+    },
 }
 
 impl PeopleChange {
@@ -72,6 +76,7 @@ impl PeopleChange {
             Self::ChangeWitnesses(_) => "change-witnesses",
             Self::ChangePrograms { .. } => "change-programs",
             Self::ChangeLogKeys { .. } => "change-log-keys",
+            Self::ChangeEdition { .. } => "change-edition",
         }
     }
 
@@ -89,7 +94,8 @@ impl PeopleChange {
             Self::ChangeGovernance(_)
             | Self::ChangeWitnesses(_)
             | Self::ChangePrograms { .. }
-            | Self::ChangeLogKeys { .. } => None,
+            | Self::ChangeLogKeys { .. }
+            | Self::ChangeEdition { .. } => None,
         }
     }
 }
@@ -135,9 +141,7 @@ impl CharterInForce {
             }
             PeopleChange::RemoveKey { person, key } => {
                 let keys = &mut self.person(*person)?.approval_keys;
-                let before = keys.len();
-                keys.retain(|approval_key| approval_key.public() != key);
-                if keys.len() == before {
+                if keys.extract_if(.., |approval_key| approval_key.public() == key).count() == 0 {
                     return refuse(format!("{key} is not an approval key of {person}"));
                 }
             }
@@ -174,6 +178,7 @@ impl CharterInForce {
                 }
                 self.witnessing = witnessing.clone();
             }
+            PeopleChange::ChangeEdition { edition } => self.change_edition(*edition)?,
             PeopleChange::ChangePrograms { programs } => self.change_programs(programs)?,
             PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => {
                 self.change_log_keys(log_key, log_key_ml_dsa_44)?;

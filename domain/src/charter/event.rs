@@ -1,51 +1,53 @@
 //! The events of the charter. Each names the proposal or the people that allowed it.
 
-use super::{Founded, LogResumed, PeopleChange, SignerChange};
+use super::{
+    CharterText, FoundingSignature, PeopleChange, Resumption, ResumptionSignature, SignerChange,
+};
 use crate::{PersonId, ProposalId, event::events, policy::Policy};
-use serde::{Deserialize, Serialize};
 
 events! {
-    CharterEvent {
-        /// Entry 1 of the log.
-        Founded = "charter.founded";
-        /// A quorum approved another policy, and no officer vetoed it.
-        PolicyChanged = "charter.policy-changed";
-        /// An officer put a stricter policy in force.
-        PolicyTightened = "charter.policy-tightened";
-        /// A quorum changed people, machines, governance or witnesses.
-        PeopleChanged = "charter.people-changed";
-        /// A quorum enrolled or retired a signer.
-        SignersChanged = "charter.signers-changed";
-        /// A quorum let the log continue from an earlier entry, because later ones were lost.
-        LogResumed = "charter.log-resumed";
+    CharterEvent:
+
+    /// Entry 1 of the log.
+    pub struct Founded = "charter.founded" {
+        pub charter: Box<CharterText>,
+        /// Every approver except programs signs the founding statement, with an Ed25519 or P-256 key. No
+        /// page exists yet that could ask for a passkey.
+        pub signatures: Vec<FoundingSignature>,
     }
-}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PolicyChanged {
-    pub proposal: ProposalId,
-    /// The cooling-off of destinations that this policy adds begins with this entry.
-    pub policy: Policy,
-}
+    /// A quorum approved another policy, and no officer vetoed it.
+    pub struct PolicyChanged = "charter.policy-changed" {
+        pub proposal: ProposalId,
+        /// The cooling-off of destinations that this policy adds begins with this entry.
+        pub policy: Policy,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PolicyTightened {
-    pub person: PersonId,
-    pub policy: Policy,
-}
+    /// An officer put a stricter policy in force.
+    pub struct PolicyTightened = "charter.policy-tightened" {
+        pub person: PersonId,
+        pub policy: Policy,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PeopleChanged {
-    pub proposal: ProposalId,
-    pub change: PeopleChange,
-}
+    /// A quorum changed people, machines, governance or witnesses.
+    pub struct PeopleChanged = "charter.people-changed" {
+        pub proposal: ProposalId,
+        pub change: PeopleChange,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SignersChanged {
-    pub proposal: ProposalId,
-    pub change: SignerChange,
+    /// A quorum enrolled or retired a signer.
+    pub struct SignersChanged = "charter.signers-changed" {
+        pub proposal: ProposalId,
+        pub change: SignerChange,
+    }
+
+    /// A quorum let the log continue from an earlier entry, because later ones were lost.
+    ///
+    /// The resumption certificate. `strongroom-signer resume` reads it as JSON, and the log continues
+    /// with an event that contains the same bytes.
+    pub struct LogResumed = "charter.log-resumed" {
+        pub resumption: Resumption,
+        /// From people who approve policies, as many as a policy needs.
+        pub signatures: Vec<ResumptionSignature>,
+    }
 }

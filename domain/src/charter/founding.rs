@@ -2,7 +2,7 @@
 //! signers and the policy. Every approver except programs has signed it. Each signer's operator
 //! pins this entry's hash, so nobody can exchange the charter afterwards.
 
-use super::{CharterInForce, Enrolment, Governance, Person, Role, Witnessing, invalid};
+use super::{CharterInForce, Enrolment, Founded, Governance, Person, Role, Witnessing, invalid};
 use crate::{
     Bytes, LogId, PersonId, Refusal, Rule, Timestamp,
     approval_key::Evidence,
@@ -11,15 +11,6 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Founded {
-    pub charter: Box<CharterText>,
-    /// Every approver except programs signs the founding statement, with an Ed25519 or P-256 key. No
-    /// page exists yet that could ask for a passkey.
-    pub signatures: Vec<FoundingSignature>,
-}
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -35,6 +26,8 @@ pub struct FoundingSignature {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct CharterText {
+    /// The edition of the rules with which the log begins, counted from 1.
+    pub edition: u32,
     pub log: LogId,
     /// The institution's name for the log.
     pub name: Label,
@@ -55,6 +48,9 @@ impl CharterText {
     /// valid.
     pub fn check(&self) -> Result<(), Refusal> {
         let twice = |what: &str| invalid(format!("a {what} is named twice"));
+        if self.edition == 0 {
+            return invalid("editions are counted from 1");
+        }
         if self.policy.version != 1 {
             return invalid("the charter's policy must have version 1");
         }
@@ -91,7 +87,7 @@ impl Founded {
             });
             if !signed {
                 let reason = format!("{} has not signed the founding statement", person.id);
-                return Err(Refusal::new(Rule::CharterSignature, reason));
+                return Rule::CharterSignature.refuse(reason);
             }
         }
         Ok(())
@@ -107,6 +103,7 @@ impl From<&CharterText> for CharterInForce {
             on_network.insert(destination.address.clone(), Timestamp::from_micros(0));
         }
         Self {
+            edition: charter.edition,
             log: charter.log,
             log_key: charter.log_key.clone(),
             log_key_ml_dsa_44: charter.log_key_ml_dsa_44.clone(),

@@ -51,13 +51,12 @@ impl CharterInForce {
     pub(crate) fn check_compliance(&self, signed: &Signed, text: &str) -> Result<(), Refusal> {
         let Some(machine) = self.compliance_server(signed.machine) else {
             let reason = format!("{} is no machine with the role compliance", signed.machine);
-            return Err(Refusal::new(Rule::RoleMissing, reason));
+            return Rule::RoleMissing.refuse(reason);
         };
         if statement::verify(&machine.key, text, &signed.signature) {
             return Ok(());
         }
-        let reason = "the compliance server did not sign this";
-        Err(Refusal::new(Rule::ClearanceInvalid, reason))
+        Rule::ClearanceInvalid.refuse("the compliance server did not sign this")
     }
 }
 
@@ -80,7 +79,7 @@ impl Machine {
             let reason = format!(
                 "machine {id}: an observer can't ask for payments, so it isn't an initiator"
             );
-            return Err(Refusal::new(Rule::RoleSeparation, reason));
+            return Rule::RoleSeparation.refuse(reason);
         }
         if !statement::is_public_key(&self.key) {
             return invalid(format!("machine {id}: {} is not an Ed25519 public key", self.key));

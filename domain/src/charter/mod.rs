@@ -3,6 +3,7 @@
 
 mod card;
 mod change;
+mod edition;
 mod event;
 mod founding;
 mod governance;
@@ -13,14 +14,16 @@ mod rights;
 mod signers;
 mod witnessing;
 
-pub use card::{LogPin, LogPinError, TlsPublicKey, TlsPublicKeyError, card_digits};
+pub use card::{LogPin, TlsPublicKey, card_digits};
 pub use change::PeopleChange;
-pub use event::{CharterEvent, PeopleChanged, PolicyChanged, PolicyTightened, SignersChanged};
-pub use founding::{CharterText, Founded, FoundingSignature};
+pub(crate) use edition::check_edition_is_known;
+pub use edition::{NEWEST_EDITION, UnknownEdition};
+pub use event::*;
+pub use founding::{CharterText, FoundingSignature};
 pub use governance::Governance;
 pub use machine::{Machine, Signed};
 pub use person::{Person, Role};
-pub use resumption::{LogResumed, Resumption, ResumptionSignature};
+pub use resumption::{Resumption, ResumptionSignature};
 pub use signers::{Enrolment, Link, SignerChange};
 pub use witnessing::{
     Cosignatures, ML_DSA_44_KEY_BYTES, OutsideWitness, WitnessAlgorithm, Witnessing,
@@ -42,6 +45,8 @@ pub struct Charter(Option<CharterInForce>);
 /// The current content of a founded charter.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct CharterInForce {
+    /// The edition of the rules by which the next entry is decided.
+    pub edition: u32,
     pub log: LogId,
     /// The Ed25519 public key with which the log signs its checkpoints.
     pub log_key: Bytes,
@@ -128,7 +133,7 @@ impl CharterInForce {
         if Some(policy.version) != self.policy.version.checked_add(1) {
             let next = self.policy.version.saturating_add(1);
             let reason = format!("the next policy has version {next}, not {}", policy.version);
-            return Err(Refusal::new(Rule::PolicyInvalid, reason));
+            return Rule::PolicyInvalid.refuse(reason);
         }
         policy.check_keeps_tokens(&self.policy)?;
         Self { policy: policy.clone(), ..self.clone() }.check()
@@ -158,7 +163,7 @@ impl CharterInForce {
 }
 
 fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::CharterInvalid, reason))
+    Rule::CharterInvalid.refuse(reason)
 }
 
 fn origin(log: LogId, resumptions: u32) -> String {
@@ -205,16 +210,9 @@ impl Aggregate for Charter {
                 Ok(vec![certificate.into()])
             }
             (Some(_), Command::Found(_)) => {
-                Err(Refusal::new(Rule::CharterState, "this log already has a charter"))
+                Rule::CharterState.refuse("this log already has a charter")
             }
-            (
-                None,
-                Command::EnactPolicy(_)
-                | Command::Tighten(_)
-                | Command::ChangePeople(_)
-                | Command::ChangeSigners(_)
-                | Command::Resume { .. },
-            ) => Err(Refusal::new(Rule::CharterState, "this log has no charter yet")),
+            (None, _) => Rule::CharterState.refuse("this log has no charter yet"),
         }
     }
 
@@ -241,15 +239,7 @@ impl Aggregate for Charter {
             (Some(charter), CharterEvent::SignersChanged(changed)) => {
                 charter.change_signers(&changed.change).map_err(|_| corrupt())?;
             }
-            (Some(_), CharterEvent::Founded(_))
-            | (
-                None,
-                CharterEvent::PolicyChanged(_)
-                | CharterEvent::PolicyTightened(_)
-                | CharterEvent::PeopleChanged(_)
-                | CharterEvent::SignersChanged(_)
-                | CharterEvent::LogResumed(_),
-            ) => return Err(corrupt()),
+            (Some(_), CharterEvent::Founded(_)) | (None, _) => return Err(corrupt()),
         }
         Ok(())
     }

@@ -3,7 +3,10 @@
 //! answers are signed and counted like a person's.
 
 use super::invalid;
-use crate::{Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label};
+use crate::{
+    Bytes, Digest, PersonId, Refusal, Rule, approval_key::ApprovalKey, policy::Label,
+    text::named_enum,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
@@ -54,7 +57,7 @@ impl Person {
                 "{id}: an administrator runs the system and has no say over funds: no role but \
                  viewer and auditor goes with it"
             );
-            return Err(Refusal::new(Rule::RoleSeparation, reason));
+            return Rule::RoleSeparation.refuse(reason);
         }
         if !groups.is_empty() && !roles.contains(&Role::Approver) {
             return invalid(format!("{id}: only approvers are in groups"));
@@ -81,59 +84,28 @@ impl Person {
     }
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Role {
-    /// Sees everything about funds, and changes nothing.
-    Viewer,
-    /// Asks for transfers, key ceremonies and changes.
-    Initiator,
-    /// Answers proposals for the groups that a quorum names.
-    Approver,
-    /// Stops things at once: freezes, vetoes, tightens the policy, and quarantines. Can't release
-    /// anything.
-    Officer,
-    /// Asks for key ceremonies and takes part in them.
-    KeyCustodian,
-    /// Decides what compliance checks leave open, and proposes policies.
-    Compliance,
-    /// Reads everything, and changes nothing.
-    Auditor,
-    /// Reads what a supervisor may read, and changes nothing.
-    Regulator,
-    /// Runs the system, and has no say over funds.
-    Administrator,
-    /// Compares the log with chain nodes of its own, and signs what is true. Only for machines.
-    Observer,
-}
-
-impl Role {
-    pub const ALL: [Self; 10] = [
-        Self::Viewer,
-        Self::Initiator,
-        Self::Approver,
-        Self::Officer,
-        Self::KeyCustodian,
-        Self::Compliance,
-        Self::Auditor,
-        Self::Regulator,
-        Self::Administrator,
-        Self::Observer,
-    ];
-
-    /// The name in events, statements and settings.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Viewer => "viewer",
-            Self::Initiator => "initiator",
-            Self::Approver => "approver",
-            Self::Officer => "officer",
-            Self::KeyCustodian => "key-custodian",
-            Self::Compliance => "compliance",
-            Self::Auditor => "auditor",
-            Self::Regulator => "regulator",
-            Self::Administrator => "administrator",
-            Self::Observer => "observer",
-        }
+named_enum! {
+    pub enum Role {
+        /// Sees everything about funds, and changes nothing.
+        Viewer = "viewer",
+        /// Asks for transfers, key ceremonies and changes.
+        Initiator = "initiator",
+        /// Answers proposals for the groups that a quorum names.
+        Approver = "approver",
+        /// Stops things at once: freezes, vetoes, tightens the policy, and quarantines. Can't release
+        /// anything.
+        Officer = "officer",
+        /// Asks for key ceremonies and takes part in them.
+        KeyCustodian = "key-custodian",
+        /// Decides what compliance checks leave open, and proposes policies.
+        Compliance = "compliance",
+        /// Reads everything, and changes nothing.
+        Auditor = "auditor",
+        /// Reads what a supervisor may read, and changes nothing.
+        Regulator = "regulator",
+        /// Runs the system, and has no say over funds.
+        Administrator = "administrator",
+        /// Compares the log with chain nodes of its own, and signs what is true. Only for machines.
+        Observer = "observer",
     }
 }

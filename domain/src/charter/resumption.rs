@@ -3,20 +3,10 @@
 //! a certificate. The log gets a new name, so that checkpoints of its two histories can't be
 //! confused.
 
-use super::{CharterInForce, Role};
+use super::{CharterInForce, LogResumed, Role};
 use crate::{Bytes, Head, LogId, PersonId, Refusal, Rule, approval_key::Evidence, statement};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-
-/// The resumption certificate. `strongroom-signer resume` reads it as JSON, and the log continues
-/// with an event that contains the same bytes.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct LogResumed {
-    pub resumption: Resumption,
-    /// From people who approve policies, as many as a policy needs.
-    pub signatures: Vec<ResumptionSignature>,
-}
 
 /// Where a log continues, and what it gives up.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -46,7 +36,7 @@ impl LogResumed {
     /// Checks that the charter lets the log continue from `head`.
     pub fn check(&self, charter: &CharterInForce, head: Head) -> Result<(), Refusal> {
         let Resumption { log, number, abandoned, from } = &self.resumption;
-        let refuse = |reason: String| Err(Refusal::new(Rule::LogResumption, reason));
+        let refuse = |reason: String| Rule::LogResumption.refuse(reason);
         if *log != charter.log {
             return refuse(format!("the certificate is for log {log}, this is {}", charter.log));
         }
@@ -79,25 +69,25 @@ impl LogResumed {
             if !quorums.people().contains(&signature.person) || !agreed.insert(signature.person) {
                 let reason =
                     format!("{} signed twice, or is not in the quorum's group", signature.person);
-                return Err(Refusal::new(Rule::ApproverNotInGroup, reason));
+                return Rule::ApproverNotInGroup.refuse(reason);
             }
             let Some(key) = person.approval_key(&signature.key) else {
                 let reason =
                     format!("{} is not an approval key of {}", signature.key, signature.person);
-                return Err(Refusal::new(Rule::ApprovalKeyUnknown, reason));
+                return Rule::ApprovalKeyUnknown.refuse(reason);
             };
             let text = statement::resumption(&self.resumption, signature.person);
             let evidence = Evidence::Signature { signature: signature.signature.clone() };
             if !key.verify(&text, &evidence) {
                 let reason = format!("{} did not sign this resumption", signature.person);
-                return Err(Refusal::new(Rule::ApprovalSignature, reason));
+                return Rule::ApprovalSignature.refuse(reason);
             }
         }
         if !quorums.satisfied_by(&agreed) {
             let signed = agreed.len();
             let needed = quorums.approvals();
             let reason = format!("{signed} of the quorum signed, but {needed} must");
-            return Err(Refusal::new(Rule::LogResumption, reason));
+            return Rule::LogResumption.refuse(reason);
         }
         Ok(())
     }

@@ -60,7 +60,7 @@ impl CharterInForce {
         }
         let names: Vec<_> = roles.iter().map(|role| role.name()).collect();
         let reason = format!("{id} does not have the role {}", names.join(" or "));
-        Err(Refusal::new(Rule::RoleMissing, reason))
+        Rule::RoleMissing.refuse(reason)
     }
 
     /// Refuses unless the person or machine may ask a quorum about `subject`.
@@ -119,7 +119,7 @@ impl CharterInForce {
              observers before a policy demands them",
             rule.id
         );
-        Err(Refusal::new(Rule::QuorumUnmeetable, reason))
+        Rule::QuorumUnmeetable.refuse(reason)
     }
 
     /// Refuses a rule whose approvals programs alone could give, unless a limit over time says how
@@ -138,7 +138,7 @@ impl CharterInForce {
              together",
             rule.id
         );
-        Err(Refusal::new(Rule::PolicyInvalid, reason))
+        Rule::PolicyInvalid.refuse(reason)
     }
 
     fn check_keys(&self) -> Result<(), Refusal> {
@@ -150,8 +150,7 @@ impl CharterInForce {
         // One key for two people would let one of them count twice.
         match people.map(ApprovalKey::public).chain(machines).find(|key| !seen.insert(key)) {
             Some(key) => {
-                let reason = format!("the key {key} is enrolled twice");
-                Err(Refusal::new(Rule::ApprovalKeyInvalid, reason))
+                Rule::ApprovalKeyInvalid.refuse(format!("the key {key} is enrolled twice"))
             }
             None => Ok(()),
         }
@@ -161,8 +160,7 @@ impl CharterInForce {
         let governance = &self.governance;
         let is_administrator = |person: &Person| person.roles.contains(&Role::Administrator);
         if !self.people.values().any(is_administrator) {
-            let reason = "nobody would be an administrator";
-            return Err(Refusal::new(Rule::LastAdministrator, reason));
+            return Rule::LastAdministrator.refuse("nobody would be an administrator");
         }
         if governance.policy_delay_s > governance::MAX_DELAY_S {
             return invalid("a new policy can wait for 30 days at most");
@@ -183,7 +181,7 @@ impl CharterInForce {
                 "a new policy would need {approvals} approvals, but payments need up to {strictest}: a \
                  new policy must need at least as many"
             );
-            return Err(Refusal::new(Rule::GovernanceTooWeak, reason));
+            return Rule::GovernanceTooWeak.refuse(reason);
         }
         Ok(())
     }
@@ -197,7 +195,6 @@ impl CharterInForce {
         requirements: &[Requirement],
         groups: &Groups,
     ) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::QuorumUnmeetable, reason));
         let quorums = Quorums::resolve(requirements, groups);
         let may_be_alone = is_policy_rule && quorums.approvals() == 1;
         if let Some(part) = quorums.0.iter().find(|part| {
@@ -205,7 +202,7 @@ impl CharterInForce {
             part.approvals == 0 || !(2..=10).contains(&people)
         }) {
             let people = part.group.len();
-            return refuse(format!(
+            return Rule::QuorumUnmeetable.refuse(format!(
                 "{what}: {} of {people} people; a group has 2 to 10 approvers with a key",
                 part.approvals
             ));
@@ -219,7 +216,8 @@ impl CharterInForce {
             |id: &PersonId| Subject::KINDS.iter().any(|kind| self.may(*id, kind.makers).is_ok());
         for maker in quorums.people().into_iter().filter(can_be_maker) {
             if !quorums.still_possible_without(&[maker].into()) {
-                return refuse(format!("{what}: if {maker} asks, too few others can approve"));
+                let reason = format!("{what}: if {maker} asks, too few others can approve");
+                return Rule::QuorumUnmeetable.refuse(reason);
             }
         }
         Ok(())

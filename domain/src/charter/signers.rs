@@ -140,17 +140,17 @@ impl CharterInForce {
 
     /// Applies a change, and refuses one that would change nothing.
     pub(super) fn change_signers(&mut self, change: &SignerChange) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::SignerState, reason));
         match change {
             SignerChange::Enrol(enrolment) => {
                 if self.signers.contains_key(&enrolment.id) {
-                    return refuse(format!("signer {} is enrolled already", enrolment.id));
+                    let reason = format!("signer {} is enrolled already", enrolment.id);
+                    return Rule::SignerState.refuse(reason);
                 }
                 self.signers.insert(enrolment.id, enrolment.clone());
             }
             SignerChange::Retire { signer } => {
                 if self.signers.remove(signer).is_none() {
-                    return refuse(format!("no signer is enrolled as {signer}"));
+                    return Rule::SignerState.refuse(format!("no signer is enrolled as {signer}"));
                 }
             }
         }

@@ -5,7 +5,7 @@ use crate::{
     Digest, Position, ProposalId, Tokens,
     approval_key::ApprovalKey,
     policy::{Approvals, Demand, Label, PolicyRule, Requirement, Scope},
-    scenario::given,
+    tests::scenario::given,
 };
 use uuid::Uuid;
 
@@ -53,6 +53,7 @@ fn founded() -> Founded {
     let two = || vec![Requirement { approvals: 2, group: label("board") }];
     Founded {
         charter: Box::new(CharterText {
+            edition: 1,
             log: LogId(Uuid::from_u128(3)),
             name: label("house"),
             log_key: Bytes::default(),

@@ -4,7 +4,7 @@
 //! depends on the key.
 
 use super::{CharterInForce, Enrolment, invalid, origin};
-use crate::{Bytes, Refusal, statement};
+use crate::{Bytes, Refusal, statement, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_ledger::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
@@ -38,15 +38,14 @@ pub struct OutsideWitness {
     pub key: Bytes,
 }
 
-/// How an outside witness cosigns (C2SP tlog-cosignature).
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum WitnessAlgorithm {
-    /// Ed25519, cosignature/v1: note signature type 0x04.
-    #[serde(rename = "ed25519")]
-    Ed25519,
-    /// ML-DSA-44: note signature type 0x06.
-    #[serde(rename = "ml-dsa-44")]
-    MlDsa44,
+named_enum! {
+    /// How an outside witness cosigns (C2SP tlog-cosignature).
+    pub enum WitnessAlgorithm {
+        /// Ed25519, cosignature/v1: note signature type 0x04.
+        Ed25519 = "ed25519",
+        /// ML-DSA-44: note signature type 0x06.
+        MlDsa44 = "ml-dsa-44",
+    }
 }
 
 /// The cosignatures that keys of connected signers need.
@@ -58,16 +57,6 @@ pub struct Cosignatures {
     pub needed: usize,
     /// How many witnesses may be unavailable.
     pub spare: usize,
-}
-
-impl WitnessAlgorithm {
-    /// The name in events and statements.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Ed25519 => "ed25519",
-            Self::MlDsa44 => "ml-dsa-44",
-        }
-    }
 }
 
 impl Witnessing {

@@ -4,11 +4,12 @@
 
 use crate::{
     Address, Aggregate, ClearanceId, ClientId, Corrupt, DepositId, Digest, Network, PersonId,
-    ProposalId, Refusal, Rule, Timestamp, TransferId,
+    ProposalId, Refusal, Rule, TextError, Timestamp, TransferId,
     charter::Signed,
     event::events,
     id::derived,
     policy::{Label, LabelError},
+    text::{as_text, named_enum},
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, fmt, str::FromStr};
@@ -18,9 +19,20 @@ use uuid::Uuid;
 mod tests;
 
 events! {
-    ClearanceEvent {
-        /// The compliance server or compliance officers answered a check.
-        Answered = "clearance.answered";
+    ClearanceEvent:
+
+    /// The compliance server or compliance officers answered a check.
+    pub struct Answered = "clearance.answered" {
+        pub about: About,
+        pub check: Check,
+        pub answer: Verdict,
+        /// Commitment to the evidence, which only the compliance server has.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub record: Option<Digest>,
+        /// How the client has proven that an address is their own.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub proof: Option<Proof>,
+        pub author: Author,
     }
 }
 
@@ -57,17 +69,17 @@ pub enum Check {
     Observers(u8),
 }
 
-/// Whom a check is waiting for.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Party {
-    /// A screening service or the compliance server.
-    Service,
-    /// The other institution.
-    Counterparty,
-    Client,
-    /// Compliance officers.
-    People,
+named_enum! {
+    /// Whom a check is waiting for.
+    pub enum Party {
+        /// A screening service or the compliance server.
+        Service = "service",
+        /// The other institution.
+        Counterparty = "counterparty",
+        Client = "client",
+        /// Compliance officers.
+        People = "people",
+    }
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -76,21 +88,6 @@ pub enum Verdict {
     Clear,
     Refuse,
     Waiting(Party),
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Answered {
-    pub about: About,
-    pub check: Check,
-    pub answer: Verdict,
-    /// Commitment to the evidence, which only the compliance server has.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub record: Option<Digest>,
-    /// How the client has proven that an address is their own.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub proof: Option<Proof>,
-    pub author: Author,
 }
 
 /// Shows that a client controls an address.
@@ -147,17 +144,6 @@ pub struct NewestAnswer {
     pub machine: Option<PersonId>,
 }
 
-/// Records an answer. The caller has checked who gave it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Command(pub Answered);
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "no check is called `{0}`: expected `service:` and a name, `travel-rule`, `ownership`, `lists`, or \
-     `observers:` and a number from 1 to 9"
-)]
-pub struct CheckError(String);
-
 impl About {
     #[must_use]
     pub fn id(&self) -> ClearanceId {
@@ -197,10 +183,15 @@ impl fmt::Display for Check {
 }
 
 impl FromStr for Check {
-    type Err = CheckError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, CheckError> {
-        let refuse = || CheckError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!(
+                "no check is called `{text}`: expected `service:` and a name, `travel-rule`, `ownership`, `lists`, or \
+                 `observers:` and a number from 1 to 9"
+            ))
+        };
         match text {
             "travel-rule" => Ok(Self::TravelRule),
             "ownership" => Ok(Self::Ownership),
@@ -218,30 +209,9 @@ impl FromStr for Check {
     }
 }
 
-impl TryFrom<String> for Check {
-    type Error = CheckError;
-
-    fn try_from(text: String) -> Result<Self, CheckError> {
-        text.parse()
-    }
-}
-
-impl From<Check> for String {
-    fn from(check: Check) -> Self {
-        check.to_string()
-    }
-}
+as_text!(Check);
 
 impl Party {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Service => "service",
-            Self::Counterparty => "counterparty",
-            Self::Client => "client",
-            Self::People => "people",
-        }
-    }
-
     /// Who it is, for people.
     pub const fn described(self) -> &'static str {
         match self {
@@ -306,11 +276,12 @@ impl Clearance {
 
 impl Aggregate for Clearance {
     const KIND: &'static str = "clearance";
-    type Command = Command;
+    /// Records an answer. The caller has checked who gave it.
+    type Command = Answered;
     type Event = ClearanceEvent;
 
-    fn decide(&self, Command(answered): Command) -> Result<Vec<ClearanceEvent>, Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(Rule::ClearanceInvalid, reason));
+    fn decide(&self, answered: Answered) -> Result<Vec<ClearanceEvent>, Refusal> {
+        let refuse = |reason: &str| Rule::ClearanceInvalid.refuse(reason);
         let new = NewestAnswer::from(&answered);
         match self.newest(&answered.check) {
             // The compliance server repeats an answer if it doesn't know whether it arrived.

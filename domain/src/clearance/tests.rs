@@ -1,7 +1,7 @@
 //! Tests of the answers about one transfer.
 
 use super::*;
-use crate::{Bytes, PersonId, scenario::given};
+use crate::{Bytes, PersonId, tests::scenario::given};
 
 fn about() -> About {
     About::Transfer(TransferId(Uuid::from_u128(1)))
@@ -34,13 +34,13 @@ fn by_officers(answer: Verdict) -> Answered {
 #[test]
 fn only_a_newer_answer_replaces_the_last_one() {
     let with = || given::<Clearance>([by_server(Verdict::Clear, 5).into()]);
-    with().when(Command(by_server(Verdict::Clear, 5))).then_nothing();
+    with().when(by_server(Verdict::Clear, 5)).then_nothing();
     for seconds in [4, 5] {
-        let older = Command(by_server(Verdict::Refuse, seconds));
+        let older = by_server(Verdict::Refuse, seconds);
         with().when(older).then_refused(Rule::ClearanceInvalid);
     }
     let refused = by_server(Verdict::Refuse, 6);
-    let clearance = with().when(Command(refused.clone())).then([refused.into()]);
+    let clearance = with().when(refused.clone()).then([refused.into()]);
     assert_eq!(clearance.newest(&Check::TravelRule).unwrap().answer, Verdict::Refuse);
     with().cannot_be_followed_by(by_server(Verdict::Refuse, 4));
 }
@@ -48,10 +48,10 @@ fn only_a_newer_answer_replaces_the_last_one() {
 #[test]
 fn after_officers_cleared_it_the_server_can_only_refuse() {
     let with = || given::<Clearance>([by_officers(Verdict::Clear).into()]);
-    let waiting = Command(by_server(Verdict::Waiting(Party::Service), 6));
+    let waiting = by_server(Verdict::Waiting(Party::Service), 6);
     with().when(waiting).then_refused(Rule::ClearanceInvalid);
     let refused = by_server(Verdict::Refuse, 6);
-    with().when(Command(refused.clone())).then([refused.into()]);
+    with().when(refused.clone()).then([refused.into()]);
 }
 
 /// Both its own period and the age that a rule accepts limit it.

@@ -1,18 +1,18 @@
-//! Ceilings keep most money in colder wallets. A wallet with more than `most` of an asset sends
+//! Ceilings keep most money in colder wallets. A wallet with more than `max` of an asset sends
 //! what is above `keep` to a colder wallet. Nobody approves that, because it pays nobody. If the
 //! wallet has less than `low`, the server asks the colder wallet's quorum to refill it up to
 //! `keep`.
 
-use super::{Events, custody, moves, proposal::NewProposal, request};
+use super::{Decided, moves, proposal::NewProposal, request};
 use crate::{
-    Amount, Asset, FundsModel, Intent, Refusal, Rule, State, Timestamp, WalletId,
+    Asset, Intent, Refusal, Rule, State, Timestamp, WalletId,
     policy::{Upkeep, WalletCeiling},
     transfer::MoveRequested,
     wallet::DerivedAddress,
 };
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::InternalMove, reason))
+    Rule::InternalMove.refuse(reason)
 }
 
 /// Returns the ceiling of a wallet, if it has one. Refuses one whose colder wallet isn't colder.
@@ -21,17 +21,17 @@ pub fn ceiling_of(
     id: WalletId,
     asset: Asset,
 ) -> Result<Option<WalletCeiling>, Refusal> {
-    let holding = custody::wallet(state, id)?.holding()?;
-    let policy = &state.charter.in_force()?.policy;
+    let holding = state.holding(id)?;
+    let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset).copied() else {
         return Ok(None);
     };
-    if holding.network.funds() == FundsModel::Outputs && !asset.is_native() {
+    if holding.network.funds().has_utxos() && !asset.is_native() {
         let reason =
             format!("{asset} can't have a ceiling: tokens move with the coins of their UTXOs");
-        return Err(Refusal::new(Rule::WalletTier, reason));
+        return Rule::WalletTier.refuse(reason);
     }
-    let colder = custody::wallet(state, ceiling.colder)?.holding()?;
+    let colder = state.holding(ceiling.colder)?;
     if colder.tier > holding.tier && colder.network == holding.network {
         return Ok(Some(ceiling));
     }
@@ -40,7 +40,7 @@ pub fn ceiling_of(
          another network",
         ceiling.colder
     );
-    Err(Refusal::new(Rule::WalletTier, reason))
+    Rule::WalletTier.refuse(reason)
 }
 
 /// Whether a move of this asset from the wallet to its colder one is already under way.
@@ -62,13 +62,13 @@ pub(super) fn check_excess(state: &State, requested: &MoveRequested) -> Result<(
     if is_excess_moving(state, intent.wallet, &ceiling) {
         return refuse("another move to the colder wallet is not over");
     }
-    let free = custody::wallet(state, intent.wallet)?.holding()?.funds.free(intent.asset);
-    let WalletCeiling { most, keep, .. } = ceiling;
-    if free > most && free.checked_sub(intent.amount).is_some_and(|left| left >= keep) {
+    let free = state.holding(intent.wallet)?.funds.free(intent.asset);
+    let WalletCeiling { max, keep, .. } = ceiling;
+    if free > max && free.checked_sub(intent.amount).is_some_and(|left| left >= keep) {
         return Ok(());
     }
     refuse(format!(
-        "the wallet has {free} free: it sends something to the colder one above {most}, and keeps \
+        "the wallet has {free} free: it sends something to the colder one above {max}, and keeps \
          {keep}"
     ))
 }
@@ -90,8 +90,8 @@ pub(super) fn refill(
     to: WalletId,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Result<Events, Refusal> {
-    let holding = custody::wallet(state, to)?.holding()?;
+) -> Decided {
+    let holding = state.holding(to)?;
     holding.check_not_rotated()?;
     moves::check_receiver(state, holding)?;
     let ceiling = ceiling_of(state, to, intent.asset)?;
@@ -99,7 +99,7 @@ pub(super) fn refill(
         return refuse(format!("the policy doesn't refill wallet {to} from there"));
     };
     let balance = holding.funds.total(intent.asset);
-    let missing = ceiling.keep.checked_sub(balance).unwrap_or(Amount::ZERO);
+    let missing = ceiling.keep.saturating_sub(balance);
     if balance >= ceiling.low || intent.amount > missing {
         return refuse(format!(
             "wallet {to} has {balance}: it is refilled below {}, and up to {}",

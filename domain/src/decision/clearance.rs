@@ -3,17 +3,15 @@
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
-    Events, clients,
-    custody::{self, SeenDeposit},
+    Decided, ask, clients, custody,
     facts::check_time,
-    holds, payment,
+    payment,
     proposal::{self, NewProposal},
     request,
 };
 use crate::{
-    AccountId, Address, Aggregate as _, DepositId, PersonId, ProposalId, Refusal, Rule, State,
-    Stream, Timestamp, TransferId,
-    aggregate::existing_or_new,
+    AccountId, Address, DepositId, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
+    TransferId,
     clearance::{self, About, Answered, Author, Check, NewestAnswer, Party, Verdict},
     deposit::{Deposit, DepositSeen},
     lists::{self, ListRead},
@@ -57,28 +55,25 @@ impl ClearanceStatus {
         match self {
             Self::Clear => Ok(()),
             Self::Refused(refusal) => Err(refusal),
-            Self::Waits(_) => {
-                Err(Refusal::new(Rule::ClearanceMissing, self.waiting().unwrap_or_default()))
-            }
+            Self::Waits(_) => Rule::ClearanceMissing.refuse(self.waiting().unwrap_or_default()),
         }
     }
 }
 
 /// Records an answer of the compliance server.
-pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Result<Events, Refusal> {
+pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
-    let refuse = |reason: &str| Err(Refusal::new(Rule::ClearanceInvalid, reason));
     let Author::Server { until, signed } = &answered.author else {
-        return refuse("compliance officers answer through a proposal");
+        return Rule::ClearanceInvalid.refuse("compliance officers answer through a proposal");
     };
     if answered.check == Check::Lists {
-        return refuse("the log itself says who is listed");
+        return Rule::ClearanceInvalid.refuse("the log itself says who is listed");
     }
     if matches!(answered.check, Check::Observers(_)) {
-        return refuse("observers sign observations, not answers");
+        return Rule::ClearanceInvalid.refuse("observers sign observations, not answers");
     }
     if *until <= signed.at {
-        return refuse("it would count for no time");
+        return Rule::ClearanceInvalid.refuse("it would count for no time");
     }
     check_time(signed.at, now, Rule::ClearanceInvalid)?;
     charter.check_compliance(signed, &statement::clearance(state, charter.log, &answered))?;
@@ -91,7 +86,7 @@ pub(super) fn answer(state: &State, answered: Answered, now: Timestamp) -> Resul
 fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(), Refusal> {
     let is_address = matches!(answered.about, About::Address { .. });
     let needs_proof = is_address && answered.answer == Verdict::Clear;
-    let refuse = |reason: String| Err(Refusal::new(Rule::ClearanceInvalid, reason));
+    let refuse = |reason: String| Rule::ClearanceInvalid.refuse(reason);
     let proof = match &answered.proof {
         Some(proof) if needs_proof && answered.check == Check::Ownership => proof,
         Some(_) => {
@@ -102,10 +97,8 @@ fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(),
         }
         None => return Ok(()),
     };
-    let rules = state.charter.in_force()?.policy.compliance.as_ref();
-    let days = rules
-        .and_then(|rules| rules.travel_rule.as_ref())
-        .map_or(0, |travel_rule| travel_rule.proof_days);
+    let rules = state.policy()?.compliance.as_ref().and_then(|rules| rules.travel_rule.as_ref());
+    let days = rules.map_or(0, |rules| rules.proof_days);
     let until = proof.at().plus_seconds(u64::from(days).saturating_mul(86_400));
     if proof.at() <= now && now < until {
         return Ok(());
@@ -115,54 +108,40 @@ fn check_proof(state: &State, answered: &Answered, now: Timestamp) -> Result<(),
 
 /// Records what the compliance server read of a list. The destinations on it can't be paid from then
 /// on.
-pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Result<Events, Refusal> {
+pub(super) fn read_list(state: &State, read: ListRead, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     check_time(read.signed.at, now, Rule::ListInvalid)?;
     charter.check_compliance(&read.signed, &statement::list_read(charter.log, &read))?;
-    let events = state.lists.decide(lists::Command::ListRead(read))?;
-    Ok(Events::default().with(Stream::Lists, events))
+    ask(Stream::Lists, &state.lists, lists::Command::ListRead(read))
 }
 
 /// Records what the compliance server did with personal data.
-pub(super) fn record_subject(
-    state: &State,
-    command: subjects::Command,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn record_subject(state: &State, command: subjects::Command, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let signed = command.signed();
     check_time(signed.at, now, Rule::SubjectInvalid)?;
     charter.check_compliance(signed, &statement::personal_data(charter.log, &command))?;
-    let events = state.subjects.decide(command)?;
-    Ok(Events::default().with(Stream::Subjects, events))
+    ask(Stream::Subjects, &state.subjects, command)
 }
 
-fn record(state: &State, answered: Answered) -> Result<Events, Refusal> {
+fn record(state: &State, answered: Answered) -> Decided {
     let id = answered.about.id();
-    let events = existing_or_new(&state.clearances, &id).decide(clearance::Command(answered))?;
-    Ok(Events::default().with(Stream::Clearance(id), events))
+    let unanswered = clearance::Clearance::default();
+    ask(Stream::Clearance(id), state.clearances.get(&id).unwrap_or(&unanswered), answered)
 }
 
 /// Refuses answers about something that is over.
 fn check_open(state: &State, about: &About) -> Result<(), Refusal> {
     let is_open = match about {
-        About::Transfer(id) => {
-            let request = state.transfers.get(id).and_then(Transfer::request);
-            request.is_some_and(|request| request.internal.is_none())
-        }
-        About::Deposit(id) => {
-            matches!(
-                state.deposits.get(id),
-                Some(Deposit::Confirming(_) | Deposit::Checking { .. })
-            )
-        }
+        About::Transfer(id) => state.request(*id).is_ok_and(|request| request.internal.is_none()),
+        About::Deposit(id) => state.deposit(*id).is_waiting(),
         About::Address { .. } => true,
     };
     if is_open {
         return Ok(());
     }
     let reason = format!("{about} needs no clearance: it doesn't exist, or is over");
-    Err(Refusal::new(Rule::ClearanceInvalid, reason))
+    Rule::ClearanceInvalid.refuse(reason)
 }
 
 /// Returns the newest answer to a check. Those of a former compliance server don't count, because it may have been
@@ -214,7 +193,7 @@ fn transfer_status(
         return Ok(ClearanceStatus::Clear);
     };
     let intent = &request.intent;
-    let is_withheld = custody::account(state, intent.account)?.claim()?.only_to.is_some();
+    let is_withheld = state.claim(intent.account)?.only_to.is_some();
     let check_client = || if is_withheld { Ok(()) } else { clients::check_active(state, client) };
     // Officers can name another address after the request.
     let result = check_listed(state, &intent.destination)
@@ -238,20 +217,19 @@ fn transfer_status(
 
 /// Returns a list that the policy needs, and that names this address.
 fn list_with<'a>(state: &'a State, address: &Address) -> Result<Option<&'a Label>, Refusal> {
-    let rules = state.charter.in_force()?.policy.compliance.as_ref();
+    let rules = state.policy()?.compliance.as_ref();
     Ok(rules.and_then(|rules| state.lists.naming(address, &rules.lists)))
 }
 
 /// Refuses to pay an address that a list names. Nobody can allow it.
 pub(crate) fn check_listed(state: &State, address: &Address) -> Result<(), Refusal> {
     let Some(list) = list_with(state, address)? else { return Ok(()) };
-    let reason = format!("{address} is on the list {list}");
-    Err(Refusal::new(Rule::DestinationListed, reason))
+    Rule::DestinationListed.refuse(format!("{address} is on the list {list}"))
 }
 
 /// Whether every list that the policy needs was read recently enough at `now`.
 fn are_lists_current(state: &State, now: Timestamp) -> Result<bool, Refusal> {
-    let rules = state.charter.in_force()?.policy.compliance.as_ref();
+    let rules = state.policy()?.compliance.as_ref();
     Ok(rules.is_none_or(|rules| state.lists.are_current(&rules.lists, now)))
 }
 
@@ -303,7 +281,7 @@ fn deposit_status(
 
 /// The checks that the policy demands of a deposit.
 fn deposit_checks(state: &State, seen: &DepositSeen) -> Result<BTreeMap<Check, u64>, Refusal> {
-    Ok(state.charter.in_force()?.policy.checks_of(&arrived_deposit(state, seen)?))
+    Ok(state.policy()?.checks_of(&arrived_deposit(state, seen)?))
 }
 
 /// Collects what the scope of a rule can look at.
@@ -311,9 +289,9 @@ pub(super) fn arrived_deposit<'a>(
     state: &'a State,
     seen: &'a DepositSeen,
 ) -> Result<ArrivedDeposit<'a>, Refusal> {
-    let client = custody::account(state, seen.account)?.claim()?.client;
-    let holding = custody::wallet(state, seen.wallet)?.holding()?;
-    let policy = &state.charter.in_force()?.policy;
+    let client = state.claim(seen.account)?.client;
+    let holding = state.holding(seen.wallet)?;
+    let policy = state.policy()?;
     let wallet_tier = holding.tier;
     let prices = &state.prices;
     let class = policy.class(&state.clients, client);
@@ -325,11 +303,11 @@ pub(super) fn arrived_deposit<'a>(
 pub fn checks_of(state: &State, about: &About) -> Result<BTreeMap<Check, u64>, Refusal> {
     match about {
         About::Transfer(id) => {
-            let (_, request) = payment::find_request(state, *id)?;
+            let request = state.request(*id)?;
             Ok(request::judge_again(state, &request.intent, request)?.checks)
         }
         About::Deposit(id) => {
-            let seen = state.deposits.get(id).and_then(Deposit::seen);
+            let seen = state.deposit(*id).seen();
             seen.map_or_else(|| Ok(BTreeMap::new()), |seen| deposit_checks(state, seen))
         }
         About::Address { .. } => Ok(BTreeMap::new()),
@@ -350,19 +328,17 @@ fn is_from_listed(state: &State, seen: &DepositSeen) -> Result<Option<bool>, Ref
 /// Whether people must decide about the deposit's senders. Without a compliance server, they don't
 /// look for unknown ones.
 fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
-    let has_rules = state.charter.in_force()?.policy.compliance.is_some();
+    let has_rules = state.policy()?.compliance.is_some();
     Ok(is_from_listed(state, seen)?.unwrap_or(has_rules))
 }
 
 /// Whether a deposit with enough confirmations can be credited. The server's job first looks how
 /// old the lists are. Other readers of the log don't know when exactly it did, so here they count
 /// whatever their age: at the epoch none is too old.
-pub(super) fn clears_deposit(
-    state: &State,
-    SeenDeposit { id, deposit, seen }: SeenDeposit<'_>,
-) -> Result<bool, Refusal> {
-    let needs_lists = state.charter.in_force()?.policy.compliance.is_some();
-    let were_lists_checked = !needs_lists || matches!(deposit, Deposit::Checking { .. });
+pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
+    let seen = custody::seen(state, id)?;
+    let needs_lists = state.policy()?.compliance.is_some();
+    let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::Checking { .. });
     Ok(were_lists_checked
         && deposit_status(state, id, seen, Timestamp::EPOCH)? == ClearanceStatus::Clear)
 }
@@ -376,12 +352,9 @@ pub fn clearance_status(
 ) -> Result<ClearanceStatus, Refusal> {
     check_open(state, about)?;
     match about {
-        About::Transfer(id) => {
-            let (_, request) = payment::find_request(state, *id)?;
-            transfer_status(state, request, now)
-        }
+        About::Transfer(id) => transfer_status(state, state.request(*id)?, now),
         About::Deposit(id) => {
-            let seen = state.deposits.get(id).and_then(Deposit::seen);
+            let seen = state.deposit(*id).seen();
             seen.map_or(Ok(ClearanceStatus::Clear), |seen| deposit_status(state, *id, seen, now))
         }
         About::Address { .. } => Ok(ClearanceStatus::Clear),
@@ -389,8 +362,9 @@ pub fn clearance_status(
 }
 
 /// Asks people to approve a transfer whose checks are all clear.
-pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> Result<Events, Refusal> {
-    let (transfer, request) = payment::find_request(state, id)?;
+pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> Decided {
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     let (Transfer::Checking(_), Some(at), Some(maker), Some(proposal), Some(expires_at)) =
         (transfer, request.at, request.maker, request.proposal, request.cleared_until)
     else {
@@ -402,17 +376,15 @@ pub(super) fn clear(state: &State, id: TransferId, now: Timestamp) -> Result<Eve
     let decided = request::judge_again(state, &request.intent, request)?;
     let quorums = decided.allowed()?.clone();
     let subject = request::transfer_subject(state, request, &decided, at)?;
-    let events = transfer.decide(transfer::Command::Clear)?;
+    let events = state.ask_transfer(id, transfer::Command::Clear)?;
     let new_proposal = NewProposal { id: proposal, maker, expires_at };
-    let opened = proposal::open(state, new_proposal, subject.into(), quorums, now)?;
-    Ok(Events::default()
-        .with(Stream::Transfer(id), events)
-        .with(Stream::Proposal(proposal), opened))
+    Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums, now)?))
 }
 
 /// Returns why a transfer that no signer knows yet can never be paid. `None` if it still can.
 pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refusal> {
-    let (transfer, request) = payment::find_request(state, id)?;
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     let Some(at) = request.at else { return Ok(None) };
     if let ClearanceStatus::Refused(refusal) = transfer_status(state, request, at)? {
         return Ok(Some(refusal));
@@ -425,50 +397,35 @@ pub fn objection(state: &State, id: TransferId) -> Result<Option<Refusal>, Refus
 }
 
 /// Ends a transfer that can never be paid, and frees what it has reserved.
-pub(super) fn refuse(state: &State, id: TransferId) -> Result<Events, Refusal> {
+pub(super) fn refuse(state: &State, id: TransferId) -> Decided {
     let Some(Refusal { rule, reason }) = objection(state, id)? else {
-        let reason = "nothing forbids the transfer";
-        return Err(Refusal::new(Rule::TransferState, reason));
+        return Rule::TransferState.refuse("nothing forbids the transfer");
     };
-    end(state, id, transfer::Command::Refuse(Refused { rule, reason: reason.clone() }), &reason)
+    let refused = Refused { rule, reason: reason.clone() };
+    payment::end(state, id, transfer::Command::Refuse(refused), &reason)
 }
 
 /// Ends a transfer that wasn't cleared in time.
-pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Result<Events, Refusal> {
-    let (transfer, request) = payment::find_request(state, id)?;
+pub(super) fn expire(state: &State, id: TransferId, now: Timestamp) -> Decided {
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     let (Transfer::Checking(_), Some(until)) = (transfer, request.cleared_until) else {
         return transfer.not_now();
     };
     if now < until {
-        let reason = format!("it can be cleared until {until}");
-        return Err(Refusal::new(Rule::TransferState, reason));
+        return Rule::TransferState.refuse(format!("it can be cleared until {until}"));
     }
-    end(state, id, transfer::Command::Expire, "it was not cleared in time")
+    payment::end(state, id, transfer::Command::Expire, "it was not cleared in time")
 }
 
 /// Withdraws a transfer that compliance still checks, or that is approved and has no transaction yet, for example
 /// because its fee cap is too low. While people are asked, its maker cancels the proposal instead.
-pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Result<Events, Refusal> {
-    let (transfer, _) = payment::find_request(state, id)?;
+pub(super) fn cancel(state: &State, id: TransferId, person: PersonId) -> Decided {
+    let transfer = state.transfer(id);
     if !matches!(transfer, Transfer::Checking(_) | Transfer::Approved(_)) {
         return transfer.not_now();
     }
-    end(state, id, transfer::Command::Cancel { person }, "its maker took it back")
-}
-
-/// Ends a transfer that no signer knows yet, and frees what it has reserved.
-fn end(
-    state: &State,
-    id: TransferId,
-    command: transfer::Command,
-    reason: &str,
-) -> Result<Events, Refusal> {
-    let (transfer, request) = payment::find_request(state, id)?;
-    let events = transfer.decide(command)?;
-    let mut decision = Events::default().with(Stream::Transfer(id), events);
-    holds::void(state, &request.intent, &mut decision)?;
-    payment::burn_all(state, transfer, reason, &mut decision)?;
-    Ok(decision)
+    payment::end(state, id, transfer::Command::Cancel { person }, "its maker took it back")
 }
 
 /// Checks that compliance officers can be asked to clear this.
@@ -486,7 +443,7 @@ pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Res
         }
         (About::Transfer(_) | About::Deposit(_), _) => return Ok(()),
     };
-    Err(Refusal::new(Rule::ClearanceInvalid, reason))
+    Rule::ClearanceInvalid.refuse(reason)
 }
 
 /// Returns who decides: the quorum for compliance, without the person who requested the transfer. A
@@ -499,18 +456,16 @@ pub(crate) fn quorums(
     if let About::Deposit(id) = about {
         // Once a deposit is settled, the log's readers have forgotten its senders. Then they count
         // as listed.
-        let seen = state.deposits.get(id).and_then(Deposit::seen);
+        let seen = state.deposit(*id).seen();
         let is_listed = seen.map_or(Ok(Some(true)), |seen| is_from_listed(state, seen))?;
         if is_listed == Some(true) {
             let charter = state.charter.in_force()?;
             return Ok(charter.quorums(&charter.governance.release));
         }
     }
-    let request = match about {
-        About::Transfer(id) => state.transfers.get(id).and_then(Transfer::request),
-        About::Deposit(_) | About::Address { .. } => None,
-    };
-    if let Some(maker) = request.and_then(|request| request.maker) {
+    if let About::Transfer(id) = about
+        && let Some(maker) = state.transfer(*id).request().and_then(|request| request.maker)
+    {
         for part in &mut quorums.0 {
             part.group.remove(&maker);
         }
@@ -528,21 +483,15 @@ pub(crate) fn check_same_quorums(
         return Ok(());
     }
     let reason = "others must decide about this deposit since its sender was listed: ask them";
-    Err(Refusal::new(Rule::ClearanceInvalid, reason))
+    Rule::ClearanceInvalid.refuse(reason)
 }
 
 /// Records that compliance officers have cleared something.
-pub(crate) fn approve(
-    state: &State,
-    proposal: ProposalId,
-    cleared: &ProposedClearance,
-) -> Result<Events, Refusal> {
+pub(crate) fn approve(state: &State, proposal: ProposalId, cleared: &ProposedClearance) -> Decided {
     let ProposedClearance { about, check, record } = cleared.clone();
     check_open(state, &about)?;
     let answer = Verdict::Clear;
     let author = Author::Officers { proposal };
-    self::record(
-        state,
-        Answered { about, check, answer, record: Some(record), proof: None, author },
-    )
+    let answered = Answered { about, check, answer, record: Some(record), proof: None, author };
+    self::record(state, answered)
 }

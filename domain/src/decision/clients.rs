@@ -1,18 +1,18 @@
-//! If the policy has classes of clients, only those with an active standing can be paid out. The
-//! quorum for compliance can give any standing. One officer can only make it stricter, and the
+//! If the policy has classes of clients, only those with an active status can be paid out. The
+//! quorum for compliance can give any status. One officer can only make it stricter, and the
 //! compliance server can only give new clients the lowest class.
 
-use super::{Events, facts::check_time};
+use super::{Decided, ask, facts::check_time};
 use crate::{
-    Aggregate as _, ClientId, Refusal, Rule, State, Stream, Timestamp,
+    ClientId, Refusal, Rule, State, Stream, Timestamp,
     charter::Role,
-    clients::{self, Author, ClientStatus, ClientStatusSet},
+    clients::{Author, ClientStatus, ClientStatusSet},
     policy::{ClientRules, Label, Policy},
     statement,
 };
 
 pub(crate) fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::ClientStanding, reason))
+    Rule::ClientStatus.refuse(reason)
 }
 
 fn rules(policy: &Policy) -> Option<&ClientRules> {
@@ -25,11 +25,11 @@ fn rank(rules: &ClientRules, class: &Label) -> Option<usize> {
 }
 
 /// Checks that the policy has the class.
-pub(crate) fn check_class(state: &State, standing: &ClientStatus) -> Result<(), Refusal> {
-    let Some(rules) = rules(&state.charter.in_force()?.policy) else {
+pub(crate) fn check_class(state: &State, status: &ClientStatus) -> Result<(), Refusal> {
+    let Some(rules) = rules(state.policy()?) else {
         return refuse("the policy has no classes of clients: add `compliance.clients`");
     };
-    match standing.class() {
+    match status.class() {
         Some(class) if rank(rules, class).is_none() => {
             refuse(format!("the policy has no class `{class}`"))
         }
@@ -37,13 +37,9 @@ pub(crate) fn check_class(state: &State, standing: &ClientStatus) -> Result<(), 
     }
 }
 
-/// Sets a standing that needs no quorum.
-pub(super) fn set(
-    state: &State,
-    status_set: ClientStatusSet,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
-    check_class(state, &status_set.standing)?;
+/// Sets a status that needs no quorum.
+pub(super) fn set(state: &State, status_set: ClientStatusSet, now: Timestamp) -> Decided {
+    check_class(state, &status_set.status)?;
     let charter = state.charter.in_force()?;
     match &status_set.author {
         Author::Officers { .. } => return refuse("several officers decide through a proposal"),
@@ -57,18 +53,18 @@ pub(super) fn set(
             }
         }
         Author::Server(signed) => {
-            check_time(signed.at, now, Rule::ClientStanding)?;
-            charter.check_compliance(signed, &statement::standing(charter.log, &status_set))?;
-            let current = state.clients.standing(status_set.client);
+            check_time(signed.at, now, Rule::ClientStatus)?;
+            charter
+                .check_compliance(signed, &statement::client_status(charter.log, &status_set))?;
+            let current = state.clients.status(status_set.client);
             // The compliance server repeats what it doesn't know to be in the log.
-            let is_new = current.is_none_or(|current| *current == status_set.standing);
-            if !is_new || !may_admit(&charter.policy, &status_set.standing, signed.at) {
+            let is_new = current.is_none_or(|current| *current == status_set.status);
+            if !is_new || !may_admit(&charter.policy, &status_set.status, signed.at) {
                 return refuse("the compliance server can only give a new client the lowest class");
             }
         }
     }
-    let events = state.clients.decide(clients::Command(status_set))?;
-    Ok(Events::default().with(Stream::Clients, events))
+    ask(Stream::Clients, &state.clients, status_set)
 }
 
 /// Whether the client is active, and gets no higher class and no later review.
@@ -78,16 +74,16 @@ fn is_stricter(state: &State, status_set: &ClientStatusSet) -> bool {
         Some(rules),
         Some(ClientStatus::Active { class, review_by }),
         ClientStatus::Active { class: next_class, review_by: next_review_by },
-    ) = (rules(&charter.policy), state.clients.standing(status_set.client), &status_set.standing)
+    ) = (rules(&charter.policy), state.clients.status(status_set.client), &status_set.status)
     else {
         return false;
     };
     rank(rules, next_class) <= rank(rules, class) && next_review_by <= review_by
 }
 
-/// Whether the policy lets the compliance server give this standing to a new client.
-fn may_admit(policy: &Policy, standing: &ClientStatus, at: Timestamp) -> bool {
-    let (Some(rules), ClientStatus::Active { class, review_by }) = (rules(policy), standing) else {
+/// Whether the policy lets the compliance server give this status to a new client.
+fn may_admit(policy: &Policy, status: &ClientStatus, at: Timestamp) -> bool {
+    let (Some(rules), ClientStatus::Active { class, review_by }) = (rules(policy), status) else {
         return false;
     };
     let latest = rules.server_admits_for_s.map(|seconds| at.plus_seconds(seconds));
@@ -96,8 +92,8 @@ fn may_admit(policy: &Policy, standing: &ClientStatus, at: Timestamp) -> bool {
 
 /// Refuses to pay for a client who isn't active, if the policy has classes of clients.
 pub(super) fn check_active(state: &State, client: ClientId) -> Result<(), Refusal> {
-    let Some(rules) = rules(&state.charter.in_force()?.policy) else { return Ok(()) };
-    let reason = match state.clients.standing(client) {
+    let Some(rules) = rules(state.policy()?) else { return Ok(()) };
+    let reason = match state.clients.status(client) {
         Some(ClientStatus::Active { class, .. }) if rank(rules, class).is_some() => return Ok(()),
         Some(ClientStatus::Active { class, .. }) => {
             format!("client {client} has the class `{class}`, which the policy lacks")
@@ -105,7 +101,7 @@ pub(super) fn check_active(state: &State, client: ClientId) -> Result<(), Refusa
         Some(ClientStatus::Closed { since }) => format!("client {client} left at {since}"),
         None => format!("client {client} is not active yet"),
     };
-    Err(Refusal::new(Rule::ClientInactive, reason))
+    Rule::ClientInactive.refuse(reason)
 }
 
 /// Refuses new transfers of a client who isn't active, or whose review is overdue.
@@ -115,13 +111,12 @@ pub(super) fn check_request(
     now: Timestamp,
 ) -> Result<(), Refusal> {
     check_active(state, client)?;
-    if rules(&state.charter.in_force()?.policy).is_none() {
+    if rules(state.policy()?).is_none() {
         return Ok(());
     }
-    match state.clients.standing(client) {
+    match state.clients.status(client) {
         Some(ClientStatus::Active { review_by, .. }) if now >= *review_by => {
-            let reason = format!("client {client} had to be reviewed by {review_by}");
-            Err(Refusal::new(Rule::ReviewOverdue, reason))
+            Rule::ReviewOverdue.refuse(format!("client {client} had to be reviewed by {review_by}"))
         }
         Some(_) | None => Ok(()),
     }

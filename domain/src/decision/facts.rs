@@ -1,10 +1,10 @@
 //! Prices, which the policy's price source signs. The check of their dates also serves for what the
 //! compliance server signs.
 
-use super::Events;
+use super::{Decided, ask};
 use crate::{
-    Aggregate as _, Refusal, Rule, State, Stream, Timestamp,
-    price::{self, Quote, Quoted},
+    Refusal, Rule, State, Stream, Timestamp,
+    price::{Quote, Quoted},
     statement,
 };
 
@@ -20,20 +20,19 @@ pub(super) fn check_time(at: Timestamp, now: Timestamp, rule: Rule) -> Result<()
     Ok(())
 }
 
-pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> Result<Events, Refusal> {
-    let refuse = |reason: &str| Err(Refusal::new(Rule::PriceInvalid, reason));
+pub(super) fn quote(state: &State, quoted: Quoted, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let Some(source) = &charter.policy.prices else {
-        return refuse("the policy names no source of prices");
+        return Rule::PriceInvalid.refuse("the policy names no source of prices");
     };
-    if quoted.reference != source.reference {
-        return refuse(&format!("prices must be in {}, as the policy says", source.reference));
+    if quoted.currency != source.currency {
+        let reason = format!("prices must be in {}, as the policy says", source.currency);
+        return Rule::PriceInvalid.refuse(reason);
     }
     check_time(quoted.at, now, Rule::PriceInvalid)?;
     let text = statement::price(&Quote::from(&quoted));
     if !statement::verify(&source.key, &text, &quoted.signature) {
-        return refuse("the policy's price source did not sign this price");
+        return Rule::PriceInvalid.refuse("the policy's price source did not sign this price");
     }
-    let events = state.prices.decide(price::Command(quoted))?;
-    Ok(Events::default().with(Stream::Prices, events))
+    ask(Stream::Prices, &state.prices, quoted)
 }

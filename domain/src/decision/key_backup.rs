@@ -1,9 +1,9 @@
 //! Backups of shares and drills with them, as signers report them. Old reports are refused, because
 //! they prove nothing about today.
 
-use super::{Events, check_trusted, custody, signers};
+use super::{Decided, check_trusted, signers};
 use crate::{
-    Aggregate as _, KeyId, Refusal, Rule, SignerId, State, Stream, Timestamp,
+    KeyId, Refusal, Rule, SignerId, State, Timestamp,
     key::{self, BackedUp, RecoveryDrilled},
     statement,
 };
@@ -15,18 +15,14 @@ const MAX_AHEAD_S: u64 = 600;
 /// hand.
 const MAX_REPORT_AGE_S: u64 = 7 * 86_400;
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::KeyBackup, reason))
-}
-
 fn check_time(taken_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
     if taken_at > now.plus_seconds(MAX_AHEAD_S) {
-        return refuse(format!("the signer dated it {taken_at}, but it is only {now}"));
+        let reason = format!("the signer dated it {taken_at}, but it is only {now}");
+        return Rule::KeyBackup.refuse(reason);
     }
     if taken_at.plus_seconds(MAX_REPORT_AGE_S) < now {
-        return refuse(format!(
-            "it is of {taken_at}, and reports expire after a week: make another"
-        ));
+        let reason = format!("it is of {taken_at}, and reports expire after a week: make another");
+        return Rule::KeyBackup.refuse(reason);
     }
     Ok(())
 }
@@ -39,17 +35,12 @@ fn check_report(
     signature: &crate::Bytes,
 ) -> Result<(), Refusal> {
     if !signers::has_signed(state, signer, text, signature)? {
-        return refuse(format!("signer {signer} did not sign this"));
+        return Rule::KeyBackup.refuse(format!("signer {signer} did not sign this"));
     }
     check_trusted(state, [&signer])
 }
 
-pub(super) fn back_up(
-    state: &State,
-    id: KeyId,
-    backed_up: BackedUp,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn back_up(state: &State, id: KeyId, backed_up: BackedUp, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let signer = backed_up.signer;
     let text = statement::backup(charter.log, id, &backed_up);
@@ -57,23 +48,16 @@ pub(super) fn back_up(
     check_time(backed_up.taken_at, now)?;
     let stranger = backed_up.officers.iter().find(|id| !charter.people.contains_key(id));
     if let Some(stranger) = stranger {
-        return refuse(format!("person {stranger} is not in the charter"));
+        return Rule::KeyBackup.refuse(format!("person {stranger} is not in the charter"));
     }
-    let events = custody::key(state, id)?.decide(key::Command::BackUp(backed_up))?;
-    Ok(Events::default().with(Stream::Key(id), events))
+    state.ask_key(id, key::Command::BackUp(backed_up))
 }
 
-pub(super) fn drill(
-    state: &State,
-    id: KeyId,
-    drilled: RecoveryDrilled,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn drill(state: &State, id: KeyId, drilled: RecoveryDrilled, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     let signer = drilled.signer;
     let text = statement::drill(charter.log, id, &drilled);
     check_report(state, signer, &text, &drilled.signature)?;
     check_time(drilled.taken_at, now)?;
-    let events = custody::key(state, id)?.decide(key::Command::Drill(drilled))?;
-    Ok(Events::default().with(Stream::Key(id), events))
+    state.ask_key(id, key::Command::Drill(drilled))
 }

@@ -3,23 +3,18 @@
 //! old shares stay in use until every new holder has confirmed its own.
 
 use super::{
-    Events, custody,
+    Decided,
     proposal::{self, NewProposal},
     signers, tiers,
 };
 use crate::{
-    Aggregate as _, KeyId, Refusal, Rule, SignerId, State, Stream, Timestamp,
-    key::{ActiveKey, ChangeCommand, Command, EpochConfirmed, Joining, Key, KeyChange, KeyEvent},
+    Event, KeyId, Refusal, Rule, SignerId, State, Timestamp,
+    key::{ChangeCommand, Command, EpochConfirmed, Joining, KeyChange, KeyEvent},
     policy::OnCompromise,
-    proposal::{Fulfilled, ProposalEvent, Subject},
+    proposal::Subject,
     statement,
 };
 use std::collections::BTreeSet;
-
-fn find(state: &State, id: KeyId) -> Result<(&Key, &ActiveKey), Refusal> {
-    let key = custody::key(state, id)?;
-    Ok((key, key.existing()?))
-}
 
 /// Returns the change that drops and adds these signers. The one that joins gets the number of a
 /// dropped share, or the lowest free one. As many of the other holders as must sign help to make
@@ -30,7 +25,7 @@ pub fn planned_change(
     dropped: BTreeSet<SignerId>,
     joining: Option<SignerId>,
 ) -> Result<KeyChange, Refusal> {
-    let (_, active) = find(state, key)?;
+    let active = state.key(key).existing()?;
     let mut helpers: Vec<SignerId> = active.signers();
     helpers.retain(|id| !dropped.contains(id) && signers::check_trusted(state, [id]).is_ok());
     helpers.truncate(usize::from(active.plan.threshold));
@@ -49,10 +44,9 @@ pub fn restoring_change(
     lost: SignerId,
     joining: SignerId,
 ) -> Result<KeyChange, Refusal> {
-    let (_, active) = find(state, key)?;
+    let active = state.key(key).existing()?;
     let Some(index) = active.index_of(lost) else {
-        let reason = format!("signer {lost} does not hold the key");
-        return Err(Refusal::new(Rule::CeremonyPlan, reason));
+        return Rule::CeremonyPlan.refuse(format!("signer {lost} does not hold the key"));
     };
     let joining = Some(Joining { signer: joining, index });
     Ok(KeyChange { key, dropped: [lost].into(), joining, helpers: Vec::new() })
@@ -60,13 +54,10 @@ pub fn restoring_change(
 
 /// Checks that all new holders are in the charter, and that nobody has quarantined them.
 fn check_holders(state: &State, change: &KeyChange) -> Result<(), Refusal> {
-    let (_, active) = find(state, change.key)?;
+    let active = state.key(change.key).existing()?;
     let charter = state.charter.in_force()?;
     let after = change.holders_after(active)?;
-    if let Some(stranger) = after.values().find(|id| !charter.signers.contains_key(id)) {
-        let reason = format!("signer {stranger} is not in the charter");
-        return Err(Refusal::new(Rule::SignerState, reason));
-    }
+    signers::check_enrolled(state, after.values())?;
     tiers::check_participants(charter, active.plan.protocol, after.values())?;
     signers::check_trusted(state, after.values())
 }
@@ -74,20 +65,20 @@ fn check_holders(state: &State, change: &KeyChange) -> Result<(), Refusal> {
 /// Refuses to just drop a quarantined holder if the policy demands another key after a compromise,
 /// because a stolen share may reveal the key.
 fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
-    let (_, active) = find(state, change.key)?;
-    let policy = &state.charter.in_force()?.policy;
+    let active = state.key(change.key).existing()?;
+    let policy = state.policy()?;
     let Some(wallet) = active.wallet else { return Ok(()) };
     if signers::check_trusted(state, &change.dropped).is_ok() {
         return Ok(());
     }
-    let holding = custody::wallet(state, wallet)?.holding()?;
+    let holding = state.holding(wallet)?;
     match policy.on_compromise(wallet, holding.tier, holding.network) {
         Some((rule, OnCompromise::Rotate)) => {
             let reason = format!(
                 "{rule}: a quarantined signer holds the key of wallet {wallet}: rotate the wallet \
                  to another key instead"
             );
-            Err(Refusal::new(Rule::Policy, reason))
+            Rule::Policy.refuse(reason)
         }
         Some((_, OnCompromise::Refresh)) | None => Ok(()),
     }
@@ -95,9 +86,9 @@ fn check_policy(state: &State, change: &KeyChange) -> Result<(), Refusal> {
 
 /// Refuses new holders if a wallet would then be warmer than its tier says.
 fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
-    let (_, active) = find(state, change.key)?;
+    let active = state.key(change.key).existing()?;
     let Some(wallet) = active.wallet else { return Ok(()) };
-    let tier = custody::wallet(state, wallet)?.holding()?.tier;
+    let tier = state.holding(wallet)?.tier;
     // Until the change is complete, the old holders can sign.
     let mut signers = active.all_signers();
     signers.extend(change.holders_after(active)?.into_values());
@@ -109,34 +100,27 @@ pub(super) fn request(
     new_proposal: NewProposal,
     change: KeyChange,
     now: Timestamp,
-) -> Result<Events, Refusal> {
+) -> Decided {
     let NewProposal { id, maker, .. } = new_proposal;
     let key_id = change.key;
-    let (key, active) = find(state, key_id)?;
+    let active = state.key(key_id).existing()?;
     check_holders(state, &change)?;
     signers::check_programs(state, change.holders_after(active)?.values())?;
     check_policy(state, &change)?;
     check_tier(state, &change)?;
     let subject = Subject::from(change.clone());
     let requested = ChangeCommand::Request { change, proposal: id, maker };
-    let requested = key.decide(Command::Change(requested))?;
+    let requested = state.ask_key(key_id, Command::Change(requested))?;
     let quorums = subject.quorums(state)?;
-    let opened = proposal::open(state, new_proposal, subject, quorums, now)?;
-    Ok(Events::default().with(Stream::Key(key_id), requested).with(Stream::Proposal(id), opened))
+    Ok(requested.and(proposal::open(state, new_proposal, subject, quorums, now)?))
 }
 
-pub(super) fn retry(
-    state: &State,
-    id: KeyId,
-    helpers: Vec<SignerId>,
-    reason: String,
-) -> Result<Events, Refusal> {
-    let (key, active) = find(state, id)?;
+pub(super) fn retry(state: &State, id: KeyId, helpers: Vec<SignerId>, reason: String) -> Decided {
+    let active = state.key(id).existing()?;
     if let Some(change) = &active.change {
         check_holders(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;
     }
-    let events = key.decide(Command::Change(ChangeCommand::Retry { helpers, reason }))?;
-    Ok(Events::default().with(Stream::Key(id), events))
+    state.ask_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }
 
 /// Checks that a holder confirmed its share with the identity key that the charter lists.
@@ -148,40 +132,29 @@ fn check_confirmation(state: &State, id: KeyId, confirmed: &EpochConfirmed) -> R
     if signers::has_signed(state, *signer, &text, signature)? {
         return Ok(());
     }
-    let reason = format!("signer {signer} did not sign this confirmation");
-    Err(Refusal::new(Rule::CeremonySignature, reason))
+    Rule::CeremonySignature.refuse(format!("signer {signer} did not sign this confirmation"))
 }
 
-pub(super) fn confirm(
-    state: &State,
-    id: KeyId,
-    confirmed: EpochConfirmed,
-) -> Result<Events, Refusal> {
-    let (key, active) = find(state, id)?;
+pub(super) fn confirm(state: &State, id: KeyId, confirmed: EpochConfirmed) -> Decided {
+    let active = state.key(id).existing()?;
     check_confirmation(state, id, &confirmed)?;
     signers::check_trusted(state, [&confirmed.signer])?;
-    let events = key.decide(Command::Change(ChangeCommand::Confirm(confirmed)))?;
-    let advanced = events.iter().any(|event| matches!(event, KeyEvent::EpochAdvanced(_)));
-    let mut decision = Events::default().with(Stream::Key(id), events);
-    if let (true, Some(change)) = (advanced, &active.change) {
-        let fulfilled = ProposalEvent::from(Fulfilled {});
-        decision.add(Stream::Proposal(change.proposal), vec![fulfilled]);
+    let events = state.ask_key(id, Command::Change(ChangeCommand::Confirm(confirmed)))?;
+    if let Some(change) = &active.change
+        && events.any(|event| matches!(event, Event::Key(KeyEvent::EpochAdvanced(_))))
+    {
+        return Ok(events.and(proposal::fulfilled(change.proposal)));
     }
-    Ok(decision)
+    Ok(events)
 }
 
-pub(super) fn fail(state: &State, id: KeyId, reason: String) -> Result<Events, Refusal> {
-    let (key, active) = find(state, id)?;
+pub(super) fn fail(state: &State, id: KeyId, reason: &str) -> Decided {
+    let active = state.key(id).existing()?;
     let Some(change) = active.change.as_ref().filter(|change| change.approved) else {
         // Otherwise its proposal could not be answered or cancelled any more.
         let reason = "no approved change is under way: cancel the proposal if one awaits approval";
-        return Err(Refusal::new(Rule::KeyState, reason));
+        return Rule::KeyState.refuse(reason);
     };
-    let failed = ChangeCommand::Fail { reason: reason.clone() };
-    let mut decision =
-        Events::default().with(Stream::Key(id), key.decide(Command::Change(failed))?);
-    let burnt = proposal::find(state, change.proposal)?
-        .decide(crate::proposal::Command::Burn { reason })?;
-    decision.add(Stream::Proposal(change.proposal), burnt);
-    Ok(decision)
+    let fail = Command::Change(ChangeCommand::Fail { reason: reason.to_owned() });
+    Ok(state.ask_key(id, fail)?.and(proposal::void(state, change.proposal, reason)?))
 }

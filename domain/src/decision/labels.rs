@@ -1,11 +1,11 @@
 //! Labels of wallets, signers, clients and accounts. Approvers rely on those of wallets and
 //! signers. So only a quorum can change them once they are given, and no two in use have the same.
 
-use super::{Events, custody};
+use super::{Decided, ask};
 use crate::{
-    Aggregate as _, PersonId, Refusal, Rule, State, Stream,
+    PersonId, Refusal, Rule, State, Stream,
     charter::Role,
-    labels::{LabelChanged, LabelEvent, Labelled},
+    labels::{LabelChanged, Labelled},
     policy::Label,
 };
 
@@ -15,36 +15,34 @@ pub(super) fn change(
     labelled: Labelled,
     label: Label,
     initiator: PersonId,
-) -> Result<Events, Refusal> {
+) -> Decided {
     state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
     record(state, LabelChanged { labelled, label, proposal: None })
 }
 
 /// Gives a label, as its proposal or an initiator asks.
-pub(crate) fn record(state: &State, changed: LabelChanged) -> Result<Events, Refusal> {
+pub(crate) fn record(state: &State, changed: LabelChanged) -> Decided {
     match changed.labelled {
         Labelled::Wallet(id) => {
-            custody::wallet(state, id)?.holding()?;
+            state.holding(id)?;
         }
         Labelled::Account(id) => {
-            custody::account(state, id)?.claim()?;
+            state.claim(id)?;
         }
         Labelled::Signer(id) => {
             if !is_in_use(state, changed.labelled) {
-                let reason = format!("no signer is enrolled as {id}");
-                return Err(Refusal::new(Rule::SignerState, reason));
+                return Rule::SignerState.refuse(format!("no signer is enrolled as {id}"));
             }
         }
         // A client can have a label before it has an account.
         Labelled::Client(_) => {}
     }
-    let events = decide(state, changed)?;
-    Ok(Events::default().with(Stream::Labels, events))
+    decide(state, changed)
 }
 
-pub(super) fn decide(state: &State, changed: LabelChanged) -> Result<Vec<LabelEvent>, Refusal> {
+pub(super) fn decide(state: &State, changed: LabelChanged) -> Decided {
     check(state, changed.labelled, &changed.label)?;
-    state.labels.decide(changed)
+    ask(Stream::Labels, &state.labels, changed)
 }
 
 /// Refuses the label of another wallet or signer that is in use, because approvers could take one for the other.
@@ -61,17 +59,14 @@ pub fn check(state: &State, labelled: Labelled, label: &Label) -> Result<(), Ref
         && let Some((other, _)) = wallets_and_signers.find(is_other)
     {
         let reason = format!("{label} is the label of {} {}", other.kind(), other.id());
-        return Err(Refusal::new(Rule::LabelState, reason));
+        return Rule::LabelState.refuse(reason);
     }
     Ok(())
 }
 
 fn is_in_use(state: &State, labelled: Labelled) -> bool {
     match labelled {
-        Labelled::Wallet(id) => {
-            let wallet = state.wallets.get(&id).and_then(|wallet| wallet.holding().ok());
-            wallet.is_some_and(|holding| holding.rotation.is_none())
-        }
+        Labelled::Wallet(id) => state.holding(id).is_ok_and(|holding| holding.rotation.is_none()),
         Labelled::Signer(id) => {
             state.charter.in_force().is_ok_and(|charter| charter.signers.contains_key(&id))
         }

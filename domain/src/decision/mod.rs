@@ -5,6 +5,7 @@
 //! Signers and auditors call these functions again for each entry. So the result may depend only on
 //! the state, the command and the entry's date.
 
+mod ask;
 mod ceiling;
 mod ceremony;
 pub(crate) mod clearance;
@@ -31,6 +32,7 @@ pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
 
+pub(crate) use ask::{Decided, Events, ask};
 pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
 pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
@@ -45,7 +47,7 @@ pub use observers::{
     missing_observers,
 };
 pub use own_node::node_room;
-pub(crate) use payment::{check_attempt, check_released, find_request};
+pub(crate) use payment::{check_attempt, check_released};
 pub use proposal::{can_answer, is_void as is_proposal_void, proposal_context};
 pub use request::judge;
 pub(crate) use request::{judge_again, judge_by_own_clock};
@@ -54,29 +56,14 @@ pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
 
 use crate::{
-    Aggregate as _, Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
-    key::KeyRequest, order, statement::SignedAnswer, transfer::MoveRequested, wallet::Created,
+    Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
+    key::{self, KeyRequest},
+    order, signer,
+    statement::SignedAnswer,
+    transfer::{self, MoveRequested},
+    wallet::Created,
 };
 use proposal::NewProposal;
-
-/// The events of a decision. They are recorded together or not at all.
-#[derive(Default)]
-pub(crate) struct Events(Vec<(Stream, Event)>);
-
-impl Events {
-    pub(crate) fn add<E: Into<Event>>(&mut self, stream: Stream, events: Vec<E>) {
-        self.0.extend(events.into_iter().map(|event| (stream, event.into())));
-    }
-
-    pub(crate) fn join(&mut self, other: Self) {
-        self.0.extend(other.0);
-    }
-
-    pub(crate) fn with<E: Into<Event>>(mut self, stream: Stream, events: Vec<E>) -> Self {
-        self.add(stream, events);
-        self
-    }
-}
 
 /// Decides a command on the state of the log, and returns its events in their order. There are none if it changes
 /// nothing. `now` is the date of the entry, which the server takes from its clock.
@@ -87,7 +74,9 @@ pub fn decide(
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
-    events_of(state, command, now).map(|events| events.0)
+    let events = events_of(state, command, now)?.0;
+    crate::charter::check_edition_is_known(&events)?;
+    Ok(events)
 }
 
 /// Checks the ids that a command gives to a new transfer and a new proposal.
@@ -102,7 +91,7 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
             order::check_transfer_id(intent)?;
         } else if intent.reference.is_some() {
             let reason = "nobody orders moves between our own wallets, so they have no reference";
-            return Err(Refusal::new(Rule::Reference, reason));
+            return Rule::Reference.refuse(reason);
         }
     }
     if let C::RequestTransfer { proposal, .. }
@@ -120,40 +109,40 @@ fn check_new_ids(state: &State, command: &Command, now: Timestamp) -> Result<(),
 }
 
 #[expect(clippy::too_many_lines, reason = "one arm for each command, and nothing else")]
-fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, Refusal> {
+fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
     use Command as C;
     match command {
         C::Found(founded) => found_log(state, founded),
-        C::ResumeLog(certificate) => resume(state, certificate),
+        // The certificate must directly follow the entry from which the quorum lets the log go on.
+        C::ResumeLog(certificate) => {
+            state.ask_charter(charter::Command::Resume { certificate, head: state.head })
+        }
         C::Propose { proposal, subject, maker, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker, expires_at };
             proposal::propose(state, new_proposal, subject, now)
         }
         C::EnactPolicy { proposal } => policy_change::enact(state, proposal, now),
-        C::VetoProposal { proposal, person: officer } => {
-            policy_change::veto(state, proposal, officer)
-        }
-        C::TightenPolicy { policy, person: officer } => {
-            policy_change::tighten(state, policy, officer)
-        }
+        C::VetoProposal { proposal, person } => policy_change::veto(state, proposal, person),
+        C::TightenPolicy { policy, person } => state
+            .ask_charter(charter::Command::Tighten(charter::PolicyTightened { person, policy })),
         C::RequestKey { proposal, plan, cosigners, maker, expires_at } => {
             let request = KeyRequest { plan, cosigners, proposal };
             ceremony::request(state, request, maker, expires_at, now)
         }
         C::PublishRound { key, published } => ceremony::publish_round(state, key, published),
-        C::ProveKey { key, proven } => ceremony::prove(state, key, proven),
-        C::ProveCosigner { key, proven } => ceremony::prove_cosigner(state, key, proven),
+        C::ProveKey { key, proven } => state.ask_key(key, key::Command::Prove(proven)),
+        C::ProveCosigner { key, proven } => state.ask_key(key, key::Command::ProveCosigner(proven)),
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
-        C::OpenAccount { account, client, asset, person: initiator } => {
-            custody::open_account(state, account, client, asset, initiator)
+        C::OpenAccount { account, client, asset, person } => {
+            custody::open_account(state, account, client, asset, person)
         }
         C::RequestName { account, requested } => custody::request_name(state, account, requested),
-        C::ChangeLabel { labelled, label, person: initiator } => {
-            labels::change(state, labelled, label, initiator)
+        C::ChangeLabel { labelled, label, person } => {
+            labels::change(state, labelled, label, person)
         }
-        C::CreateWallet { wallet, network, key, tier, person: initiator } => {
-            custody::create_wallet(state, wallet, Created { network, key, tier }, initiator)
+        C::CreateWallet { wallet, network, key, tier, person } => {
+            custody::create_wallet(state, wallet, Created { network, key, tier }, person)
         }
         C::DeriveAddress { wallet, derived } => custody::derive_address(state, wallet, derived),
         C::RequestTransfer { intent, proposal, maker, expires_at } => {
@@ -171,8 +160,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         C::CancelProposal { proposal, person } => proposal::cancel(state, proposal, person),
         C::ExpireProposal { proposal } => proposal::expire(state, proposal, now),
         C::ConfirmKey { key, confirmed } => ceremony::confirm(state, key, confirmed),
-        C::FailCeremony { key, reason } => ceremony::fail(state, key, reason),
-        C::QuarantineKey { key, quarantined } => ceremony::quarantine(state, key, quarantined),
+        C::FailCeremony { key, reason } => ceremony::fail(state, key, &reason),
+        C::QuarantineKey { key, quarantined } => {
+            state.ask_key(key, key::Command::Quarantine(quarantined))
+        }
         C::RequestKeyChange { proposal, change, maker, expires_at } => {
             key_change::request(state, NewProposal { id: proposal, maker, expires_at }, change, now)
         }
@@ -180,7 +171,7 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         C::RetryKeyChange { key, helpers, reason } => {
             key_change::retry(state, key, helpers, reason)
         }
-        C::FailKeyChange { key, reason } => key_change::fail(state, key, reason),
+        C::FailKeyChange { key, reason } => key_change::fail(state, key, &reason),
         C::QuarantineSigner { signer, quarantined } => {
             signers::quarantine(state, signer, quarantined)
         }
@@ -217,7 +208,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         }
         C::RemarkReserves(remarked) => reserves::remark(state, remarked),
         C::ReachSigner { signer, report } => signers::reach(state, signer, report, now),
-        C::LoseSigner { signer, reason } => custody::lose(state, signer, reason),
+        C::LoseSigner { signer, reason } => {
+            state.ask_signer(signer, signer::Command::Lose { reason })
+        }
         C::SeeDeposit { deposit, seen } => custody::see(state, deposit, seen),
         C::CreditDeposit { deposit, confirmations } => {
             custody::credit(state, deposit, confirmations)
@@ -226,18 +219,24 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         C::AuthoriseAttempt { transfer, attempt, spends } => {
             payment::authorise(state, transfer, attempt, spends, now)
         }
-        C::RecordRefusal { transfer, refused } => payment::record_refusal(state, transfer, refused),
+        C::RecordRefusal { transfer, refused } => {
+            state.ask_transfer(transfer, transfer::Command::RecordRefusal(refused))
+        }
         C::RecordPartial { transfer, partial } => payment::record_partial(state, transfer, partial),
-        C::RecordSigned { transfer, signed } => payment::record_signed(state, transfer, signed),
-        C::RecordFound { transfer, attempt } => payment::record_found(state, transfer, attempt),
+        C::RecordSigned { transfer, signed } => {
+            state.ask_transfer(transfer, transfer::Command::RecordSigned(signed))
+        }
+        C::RecordFound { transfer, attempt } => {
+            state.ask_transfer(transfer, transfer::Command::RecordFound(attempt))
+        }
         C::RecordBroadcast { transfer, attempt } => {
-            payment::record_broadcast(state, transfer, attempt)
+            state.ask_transfer(transfer, transfer::Command::RecordBroadcast { attempt })
         }
         C::ConfirmTransfer { transfer, confirmed, change } => {
             payment::confirm(state, transfer, confirmed, change)
         }
         C::AuthoriseReturn { transfer, returned } => {
-            stuck::authorise_return(state, transfer, returned)
+            stuck::authorise_return(state, transfer, returned, now)
         }
         C::AbandonTransfer { transfer, abandoned, change } => {
             stuck::abandon(state, transfer, abandoned, change)
@@ -249,28 +248,18 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Result<Events, 
         C::SettleTransfer { transfer } => reorganised::settle(state, transfer),
         C::FailTransfer { transfer, reason, abstentions } => {
             stuck::check_gap(state, transfer)?;
-            payment::fail(state, transfer, reason, abstentions)
+            payment::fail(state, transfer, &reason, abstentions)
         }
         C::FailTransferOnChain { transfer, attempt, fee, reason, block: _ } => {
-            payment::fail_on_chain(state, transfer, attempt, fee, reason)
+            payment::fail_on_chain(state, transfer, attempt, fee, &reason)
         }
     }
 }
 
 /// Enrols every signer that the charter names.
-fn found_log(state: &State, founded: charter::Founded) -> Result<Events, Refusal> {
-    let enrolled = founded.charter.signers.clone();
-    let events = state.charter.decide(charter::Command::Found(founded))?;
-    let mut decision = Events::default().with(Stream::Charter, events);
-    for signer in &enrolled {
-        signers::enrol(state, signer, None, &mut decision)?;
-    }
-    Ok(decision)
-}
-
-/// The certificate must directly follow the entry from which the quorum lets the log go on.
-fn resume(state: &State, certificate: charter::LogResumed) -> Result<Events, Refusal> {
-    let head = state.head;
-    let events = state.charter.decide(charter::Command::Resume { certificate, head })?;
-    Ok(Events::default().with(Stream::Charter, events))
+fn found_log(state: &State, founded: charter::Founded) -> Decided {
+    let signers = founded.charter.signers.clone();
+    let charter_events = state.ask_charter(charter::Command::Found(founded))?;
+    let enrolled = signers.iter().map(|signer| signers::enrol(state, signer, None));
+    Ok(charter_events.and(enrolled.collect::<Decided>()?))
 }

@@ -2,12 +2,11 @@
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
-use super::{Events, ceiling, custody, freeze, holds, own_node};
+use super::{Decided, Events, ceiling, custody, freeze, holds, own_node};
 use crate::{
-    AccountId, AddressPath, Aggregate as _, Amount, Asset, Branch, Budget, DepositId, FundsModel,
-    Intent, Network, ProposalId, Refusal, Rule, State, Stream, Sums, Timestamp, WalletId,
+    AccountId, AddressPath, Amount, Asset, Branch, Budget, DepositId, Intent, Network, ProposalId,
+    Refusal, Rule, State, Sums, Timestamp, WalletId,
     account::{JournalEntry, LedgerAccount, Purpose},
-    aggregate::existing_or_new,
     deposit::DepositSeen,
     max_move_cost,
     policy::Upkeep,
@@ -20,7 +19,7 @@ use crate::{
 use std::collections::BTreeSet;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::InternalMove, reason))
+    Rule::InternalMove.refuse(reason)
 }
 
 /// What the moves of a wallet may cost now, who pays, and where they go.
@@ -43,7 +42,7 @@ pub struct MoveLimits {
 impl MoveLimits {
     /// Refuses a wallet whose moves nobody has agreed to.
     pub fn of(state: &State, id: WalletId, now: Timestamp) -> Result<Self, Refusal> {
-        let holding = custody::wallet(state, id)?.holding()?;
+        let holding = state.holding(id)?;
         if let Some(approved) = &holding.rotation {
             let Rotation { successor, fees_from, fee_cap, fee_total, .. } = approved.rotation;
             return Ok(Self {
@@ -62,7 +61,7 @@ impl MoveLimits {
 }
 
 pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal> {
-    let upkeep = state.charter.in_force()?.policy.upkeep.get(&network);
+    let upkeep = state.policy()?.upkeep.get(&network);
     upkeep.ok_or_else(|| {
         let reason = format!("the policy has no upkeep for {network}");
         Refusal::new(Rule::InternalMove, reason)
@@ -70,13 +69,9 @@ pub(super) fn upkeep(state: &State, network: Network) -> Result<&Upkeep, Refusal
 }
 
 /// Requests a move, which counts towards the budget of the day of `now`.
-pub(super) fn request(
-    state: &State,
-    requested: &MoveRequested,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) -> Decided {
     let MoveRequested { intent, internal } = requested;
-    let holding = custody::wallet(state, intent.wallet)?.holding()?;
+    let holding = state.holding(intent.wallet)?;
     let limits = MoveLimits::of(state, intent.wallet, now)?;
     if internal.rotation != limits.rotation {
         return refuse("it must name the proposal that gave the wallet up, or none without one");
@@ -92,20 +87,37 @@ pub(super) fn request(
     }
     limits.budget.check(intent.fee_cap, limits.total)?;
     freeze::check(state, intent)?;
-    custody::key(state, holding.key)?.active()?;
+    state.key(holding.key).active()?;
     check_spent(holding, requested)?;
     if holding.network.has_own_node() {
         own_node::check_move(state, requested)?;
     } else {
         check_destination(state, holding, requested, &limits)?;
     }
-    let to = custody::wallet(state, internal.to)?.holding()?;
+    let to = state.holding(internal.to)?;
     check_receiver(state, to)?;
-    let transfer = existing_or_new(&state.transfers, &intent.transfer);
-    let events = transfer.decide(transfer::Command::Move(requested.clone().into()))?;
-    let mut decision = Events::default().with(Stream::Transfer(intent.transfer), events);
-    holds::place(state, intent, &intent.fee_alone(), &mut decision)?;
-    Ok(decision)
+    let command = transfer::Command::Move(requested.clone().into());
+    let events = state.ask_transfer(intent.transfer, command)?;
+    Ok(events.and(holds::place(state, intent, &intent.fee_alone())?))
+}
+
+/// Refuses the cancellation of a move that the budget has no room for any more. Other transfers pass.
+pub(super) fn check_budget(
+    state: &State,
+    request: &TransferRequest,
+    now: Timestamp,
+) -> Result<(), Refusal> {
+    let TransferRequest { internal: Some(internal), intent, .. } = request else { return Ok(()) };
+    let (budget, total) = if internal.rotation.is_some() {
+        let limits = MoveLimits::of(state, intent.wallet, now)?;
+        (limits.budget, limits.total)
+    } else {
+        // A move that began before its wallet was given up still counts as upkeep.
+        let budget = state.upkeep.get(&intent.network()).cloned().unwrap_or_default();
+        let total = upkeep(state, intent.network()).map_or(Amount::ZERO, |upkeep| upkeep.per_day);
+        (budget.on(now), total)
+    };
+    budget.check_cancellation(intent.transfer, total)
 }
 
 /// Checks that a move goes where the wallet's funds may go, and is worth it.
@@ -132,7 +144,7 @@ pub(crate) fn check_receiver(state: &State, to: &Holding) -> Result<(), Refusal>
     let unusable = |Refusal { reason, .. }| {
         Refusal::new(Rule::InternalMove, format!("the receiving wallet can't be used: {reason}"))
     };
-    custody::key(state, to.key)?.active().map(drop).map_err(unusable)
+    state.key(to.key).active().map(drop).map_err(unusable)
 }
 
 /// Whether it brings what is above a ceiling to a colder wallet. The rest of its UTXOs returns.
@@ -142,11 +154,10 @@ fn goes_to_colder(requested: &MoveRequested) -> bool {
 
 /// Whether a wallet collects at this address what belongs to no client.
 pub(super) fn is_own(network: Network, path: AddressPath) -> bool {
-    match network.funds() {
-        FundsModel::Outputs => path.branch == Branch::Change,
-        FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-            path == AddressPath::OWN
-        }
+    if network.funds().has_utxos() {
+        path.branch == Branch::Change
+    } else {
+        path == AddressPath::OWN
     }
 }
 
@@ -160,22 +171,18 @@ fn gas_for(
 ) -> Result<Option<AddressPath>, Refusal> {
     let MoveRequested { intent, internal: Move { from, to, .. } } = requested;
     let nowhere = || refuse(format!("a move can't go to {}", intent.destination));
-    let derived = custody::wallet(state, *to)?.holding()?.addresses.get(&intent.destination);
+    let derived = state.holding(*to)?.addresses.get(&intent.destination);
     let Some(DerivedAddress { path, .. }) = derived.copied() else { return nowhere() };
     let is_collected = *to == collecting_wallet;
     let stays = *to == intent.wallet;
-    let (is_allowed, gas_address) = match intent.network().funds() {
-        FundsModel::Outputs => (is_collected && is_own(intent.network(), path), None),
-        FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled
-            if path == AddressPath::OWN =>
-        {
-            // Funds are collected at the wallet's own address, unless they are there already.
-            (is_collected && !(stays && *from == AddressPath::OWN), None)
-        }
-        FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-            // A client's address gets only gas, and only from the same wallet's own address.
-            (stays && *from == AddressPath::OWN, Some(path))
-        }
+    let (is_allowed, gas_address) = if intent.network().funds().has_utxos() {
+        (is_collected && is_own(intent.network(), path), None)
+    } else if path == AddressPath::OWN {
+        // Funds are collected at the wallet's own address, unless they are there already.
+        (is_collected && !(stays && *from == AddressPath::OWN), None)
+    } else {
+        // A client's address gets only gas, and only from the same wallet's own address.
+        (stays && *from == AddressPath::OWN, Some(path))
     };
     if is_allowed { Ok(gas_address) } else { nowhere() }
 }
@@ -189,7 +196,7 @@ fn check_gas(
     address: AddressPath,
     limits: &MoveLimits,
 ) -> Result<(), Refusal> {
-    let tokens = &state.charter.in_force()?.policy.tokens;
+    let tokens = &state.policy()?.tokens;
     let waits_for_gas = |(asset, balance): (&Asset, &AssetBalance)| {
         let is_swept = tokens.get(*asset).is_some_and(|token| token.is_swept(balance.free()));
         is_swept && balance.last.is_some_and(|deposit| intent.transfer.is_gas_for(deposit))
@@ -217,17 +224,17 @@ fn check_worth(state: &State, intent: &Intent) -> Result<(), Refusal> {
              20 times as much must arrive"
         ));
     }
-    let token = state.charter.in_force()?.policy.tokens.get(asset);
+    let token = state.policy()?.tokens.get(asset);
     if !includes_fee && token.is_some_and(|token| token.is_swept(amount)) {
         return Ok(());
     }
-    let least = token.map_or_else(String::new, |token| format!(", at least {}", token.least_sweep));
+    let least = token.map_or_else(String::new, |token| format!(", at least {}", token.min_sweep));
     refuse(format!("only tokens of the policy are swept, without a fee out of the amount{least}"))
 }
 
 /// Checks that the move spends funds that are free.
 fn check_spent(holding: &Holding, requested: &MoveRequested) -> Result<(), Refusal> {
-    let MoveRequested { intent, internal: Move { from, coins: outpoints, .. } } = requested;
+    let MoveRequested { intent, internal: Move { from, utxos: outpoints, .. } } = requested;
     match &holding.funds {
         Funds::Coins(coins) => {
             let distinct: BTreeSet<_> = outpoints.iter().collect();
@@ -259,7 +266,7 @@ pub(crate) fn check_allowed(state: &State, request: &TransferRequest) -> Result<
     let Some(internal) = &request.internal else { return Ok(()) };
     let intent = &request.intent;
     if internal.rotation.is_some() {
-        return custody::wallet(state, intent.wallet)?.holding()?.rotation().map(drop);
+        return state.holding(intent.wallet)?.rotation().map(drop);
     }
     if internal.to != intent.wallet {
         let ceiling = ceiling::ceiling_of(state, intent.wallet, intent.asset)?;
@@ -285,7 +292,8 @@ pub(super) fn check_coins(
     request: &TransferRequest,
     outpoints: &[OutPoint],
 ) -> Result<(), Refusal> {
-    let Some(Move { coins, .. }) = request.internal.as_ref().filter(|_| request.is_automatic())
+    let Some(Move { utxos: coins, .. }) =
+        request.internal.as_ref().filter(|_| request.is_automatic())
     else {
         return Ok(());
     };
@@ -306,38 +314,29 @@ pub(super) fn arrive(
     request: &TransferRequest,
     paid: Amount,
     outpoint: OutPoint,
-    decision: &mut Events,
-) -> Result<(), Refusal> {
+) -> Decided {
     // If a move only joins UTXOs of its wallet, the result comes back as change.
     let Some(Move { to, .. }) = request.internal.as_ref().filter(|_| !request.joins_coins()) else {
-        return Ok(());
+        return Ok(Events::default());
     };
     let from = request.intent.wallet;
     // The tokens in the same UTXOs move along. Those of a refill return with its change.
     let tokens = if request.is_automatic() {
-        custody::wallet(state, from)?.holding()?.funds.reserved_tokens(request.intent.transfer)
+        state.holding(from)?.funds.reserved_tokens(request.intent.transfer)
     } else {
         Sums::new()
     };
-    decision.join(record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?);
-    let wallet = custody::wallet(state, *to)?;
-    let holding = wallet.holding()?;
+    let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
+    let holding = state.holding(*to)?;
     let path = custody::balance_of(holding, &request.intent.destination)?;
-    let funds = match holding.network.funds() {
-        FundsModel::Outputs => {
-            wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
-        }
-        FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-            wallet::Command::Receive(FundsReceived {
-                deposit: DepositId::of(holding.network, &outpoint.txid),
-                path,
-                asset: request.intent.asset,
-                amount: paid,
-            })
-        }
+    let funds = if holding.network.funds().has_utxos() {
+        wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
+    } else {
+        let deposit = DepositId::of(holding.network, &outpoint.txid);
+        let asset = request.intent.asset;
+        wallet::Command::Receive(FundsReceived { deposit, path, asset, amount: paid })
     };
-    decision.add(Stream::Wallet(*to), wallet.decide(funds)?);
-    Ok(())
+    Ok(swept.and(state.ask_wallet(*to, funds)?))
 }
 
 /// Returns the amount that has moved, and the tokens in the same UTXOs.
@@ -353,60 +352,47 @@ fn record_sweep(
     debit: WalletId,
     credit: WalletId,
     moved: &[(Asset, Amount)],
-) -> Result<Events, Refusal> {
-    let mut decision = Events::default();
+) -> Decided {
     if debit == credit {
-        return Ok(decision);
+        return Ok(Events::default());
     }
     let Intent { transfer, wallet, .. } = request.intent;
-    for &(asset, amount) in moved {
+    let sweep = |&(asset, amount)| {
         let entries = vec![JournalEntry {
             debit: LedgerAccount::Custody(debit),
             credit: LedgerAccount::Custody(credit),
             amount,
             purpose: Purpose::Sweep,
         }];
-        let swept = Swept { transfer, asset, entries };
-        let events = custody::wallet(state, wallet)?.decide(wallet::Command::Sweep(swept))?;
-        decision.add(Stream::Wallet(wallet), events);
-    }
-    Ok(decision)
+        state.ask_wallet(wallet, wallet::Command::Sweep(Swept { transfer, asset, entries }))
+    };
+    moved.iter().map(sweep).collect()
 }
 
 /// Takes a move back, because a reorganisation undid it.
-pub(super) fn undo(
-    state: &State,
-    payment: &ConfirmedPayment,
-    decision: &mut Events,
-) -> Result<(), Refusal> {
+pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
     let request = &payment.attempts.request;
-    let confirmed = &payment.confirmed;
-    let paid = confirmed.paid;
-    let outpoint = confirmed.outpoint();
+    let paid = payment.confirmed.paid;
+    let outpoint = payment.confirmed.outpoint();
     let Some(Move { to, .. }) = request.internal.as_ref().filter(|_| !request.joins_coins()) else {
-        return Ok(());
+        return Ok(Events::default());
     };
     let tokens = match &payment.spent {
-        Some(Spent::Coins(coins)) if request.is_automatic() => tokens_in(coins.iter()),
-        Some(Spent::Coins(_) | Spent::Nonce(_)) | None => Sums::new(),
+        Some(Spent::Utxos(coins)) if request.is_automatic() => tokens_in(coins.iter()),
+        Some(Spent::Utxos(_) | Spent::Nonce(_)) | None => Sums::new(),
     };
     let moved = with_tokens(request, paid, &tokens);
-    decision.join(record_sweep(state, request, request.intent.wallet, *to, &moved)?);
-    let wallet = custody::wallet(state, *to)?;
+    let swept = record_sweep(state, request, request.intent.wallet, *to, &moved)?;
     let network = request.intent.network();
-    let funds = match network.funds() {
-        FundsModel::Outputs => wallet::Command::RemoveCoin(outpoint),
-        FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-            wallet::Command::Reverse(FundsReversed {
-                deposit: DepositId::of(network, &outpoint.txid),
-                path: custody::balance_of(wallet.holding()?, &request.intent.destination)?,
-                asset: request.intent.asset,
-                amount: paid,
-            })
-        }
+    let funds = if network.funds().has_utxos() {
+        wallet::Command::RemoveCoin(outpoint)
+    } else {
+        let deposit = DepositId::of(network, &outpoint.txid);
+        let path = custody::balance_of(state.holding(*to)?, &request.intent.destination)?;
+        let asset = request.intent.asset;
+        wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };
-    decision.add(Stream::Wallet(*to), wallet.decide(funds)?);
-    Ok(())
+    Ok(swept.and(state.ask_wallet(*to, funds)?))
 }
 
 /// Whether this place on a chain is one of our moves, and so nobody's deposit.

@@ -2,12 +2,7 @@
 //! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
-use super::{
-    Events,
-    clearance::arrived_deposit,
-    custody::{self, SeenDeposit},
-    facts::check_time,
-};
+use super::{Decided, Events, clearance::arrived_deposit, custody, facts::check_time};
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, Rule, State, Stream,
     Timestamp, WalletId,
@@ -22,18 +17,14 @@ use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Records what an observer has signed, as far as something waits for it.
-pub(super) fn observe(
-    state: &State,
-    observation: &Observation,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn observe(state: &State, observation: &Observation, now: Timestamp) -> Decided {
     let Observation { facts, signed } = observation;
     let invalid = |reason: String| Refusal::new(Rule::ObservationInvalid, reason);
     let charter = state.charter.in_force()?;
     let machine = charter.machines.get(&signed.machine);
     let Some(observer) = machine.filter(|machine| machine.roles.contains(&Role::Observer)) else {
         let reason = format!("{} is not a machine with the role observer", signed.machine);
-        return Err(Refusal::new(Rule::RoleMissing, reason));
+        return Rule::RoleMissing.refuse(reason);
     };
     if facts.len() > MAX_FACTS {
         return Err(invalid(format!("an observation has at most {MAX_FACTS} facts")));
@@ -58,7 +49,7 @@ pub(crate) fn record(author: ObservedBy, facts: BTreeSet<ChainFact>) -> Events {
         return Events::default();
     }
     let observed = ReconciliationEvent::from(Observed { author, facts });
-    Events::default().with(Stream::Reconciliation, vec![observed])
+    Events::one(Stream::Reconciliation, observed)
 }
 
 /// Returns a hash of all that the log says about a fact, with the confirmations that the policy demands. Observers
@@ -70,7 +61,7 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
             hash_with_wallet(state, seen.wallet, seen)
         }
         ChainFact::Difference(id) => {
-            let difference = &state.reconciliation.get(id)?.what;
+            let difference = &state.reconciliation.get(id)?.kind;
             let DifferenceKind::Balance { wallet, asset, address, .. } = difference else {
                 return None;
             };
@@ -107,7 +98,7 @@ pub fn fact_content(state: &State, fact: ChainFact) -> Option<Digest> {
 /// beyond that. `None` while a deposit there waits for its confirmations, or a transfer is in doubt, because either could
 /// look like a surplus. This searches a week's deposits, which is rare enough.
 fn booked_at(state: &State, wallet: WalletId, address: &Address, asset: Asset) -> Option<Amount> {
-    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let holding = state.holding(wallet).ok()?;
     let path = holding.addresses.get(address)?.path;
     if has_doubtful_transfer(state, wallet, address, path) {
         return None;
@@ -151,10 +142,10 @@ fn has_doubtful_transfer(
 /// Hashes the content together with the wallet's network and key, because a hostile server could show an observer a log
 /// in which the same ids mean something else.
 fn hash_with_wallet(state: &State, wallet: WalletId, content: &impl Serialize) -> Option<Digest> {
-    let holding = state.wallets.get(&wallet)?.holding().ok()?;
+    let holding = state.holding(wallet).ok()?;
     let network = holding.network;
-    let key = &state.keys.get(&holding.key)?.existing().ok()?.public_key;
-    let policy = &state.charter.in_force().ok()?.policy;
+    let key = &state.key(holding.key).existing().ok()?.public_key;
+    let policy = state.policy().ok()?;
     let confirmations = policy.confirmations.get(&network);
     let hashed = (network, key, confirmations, policy.settled_after(network), content);
     serde_json::to_vec(&hashed).ok().map(|bytes| Digest::of(&bytes))
@@ -169,22 +160,18 @@ fn unpaid_attempts(state: &State, fact: ChainFact) -> Option<&Attempts> {
 
 /// Returns how many observers the policy demands for a fact. `None` if nothing depends on the fact.
 fn required(state: &State, fact: ChainFact) -> Option<u8> {
-    let policy = &state.charter.in_force().ok()?.policy;
+    let policy = state.policy().ok()?;
     let for_wallet = |wallet: WalletId, asset: Asset| {
-        let holding = state.wallets.get(&wallet)?.holding().ok()?;
+        let holding = state.holding(wallet).ok()?;
         Some(policy.observers_of_wallet(wallet, holding, asset))
     };
     match fact {
         ChainFact::Deposit(id) => {
-            let (Deposit::Confirming(seen) | Deposit::Checking { seen, .. }) =
-                state.deposits.get(&id)?
-            else {
-                return None;
-            };
+            let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
             Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))
         }
         ChainFact::Difference(id) => {
-            let difference = &state.reconciliation.get(id)?.what;
+            let difference = &state.reconciliation.get(id)?.kind;
             let DifferenceKind::Balance { wallet, asset, address: Some(_), .. } = difference else {
                 return None;
             };
@@ -236,7 +223,7 @@ pub(crate) fn check(state: &State, fact: ChainFact) -> Result<(), Refusal> {
         1 => format!("it waits for 1 more observer to see that {fact}"),
         missing => format!("it waits for {missing} more observers to see that {fact}"),
     };
-    Err(Refusal::new(Rule::ObserversMissing, reason))
+    Rule::ObserversMissing.refuse(reason)
 }
 
 /// Refuses to free a transfer's money, or to let a payment follow that nothing but time excludes, until observers agree
@@ -247,7 +234,7 @@ pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Ref
 
 /// Refuses to credit or withhold a deposit until observers agree about it.
 pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
-    let SeenDeposit { seen, .. } = custody::find(state, id)?;
+    let seen = custody::seen(state, id)?;
     // The wallet gets a UTXO together with its tokens, so these must be real too.
     for (token, _) in custody::uncredited_tokens(state, seen)? {
         check(state, ChainFact::Deposit(token))?;
@@ -260,7 +247,7 @@ pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusa
         && !have_officers_agreed(state, fact)
     {
         let reason = "it comes from an address of ours, and the log has no such payment";
-        return Err(Refusal::new(Rule::ObserversMissing, reason));
+        return Rule::ObserversMissing.refuse(reason);
     }
     Ok(())
 }
@@ -287,5 +274,5 @@ pub(crate) fn check_open_to_officers(state: &State, fact: ChainFact) -> Result<(
     } else {
         return Ok(());
     };
-    Err(Refusal::new(Rule::ObservationInvalid, reason))
+    Rule::ObservationInvalid.refuse(reason)
 }

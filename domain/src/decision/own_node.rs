@@ -3,7 +3,6 @@
 //! Its money is the institution's own, up to a ceiling, so clients' bitcoin is never in a channel. A deposit over
 //! Lightning is covered by bitcoin that the institution has elsewhere.
 
-use super::custody;
 use crate::{
     AccountId, Address, AddressPath, Amount, DepositId, Intent, Network, Refusal, Rule, State,
     WalletId,
@@ -14,15 +13,11 @@ use crate::{
 };
 
 /// Leaves only the wallet's ceiling as a limit.
-const UNLIMITED: Amount = Amount::new(u128::MAX);
-
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::OwnNode, reason))
-}
+const UNLIMITED: Amount = Amount::MAX;
 
 /// The policy's upkeep of a network, and what it says about the institution's node there.
 fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Refusal> {
-    let upkeep = state.charter.in_force()?.policy.upkeep.get(&network);
+    let upkeep = state.policy()?.upkeep.get(&network);
     let node = upkeep.and_then(|upkeep| Some((upkeep, upkeep.node.as_ref()?)));
     node.ok_or_else(|| {
         let reason = format!("the policy names no node under `upkeep` of {network}");
@@ -33,21 +28,21 @@ fn node_rules(state: &State, network: Network) -> Result<(&Upkeep, &OwnNode), Re
 /// How much more the wallet's node may get for clients: up to its ceiling, and up to what the institution itself
 /// has.
 pub fn node_room(state: &State, id: WalletId) -> Result<Amount, Refusal> {
-    let network = custody::wallet(state, id)?.holding()?.network;
+    let network = state.holding(id)?.network;
     let (upkeep, _) = node_rules(state, network)?;
-    let own = custody::account(state, upkeep.account)?.claim()?.available();
+    let own = state.claim(upkeep.account)?.available();
     room_up_to(state, id, own)
 }
 
 /// How much more the node may get until it has `limit`, or as much as the wallet's ceiling allows.
 fn room_up_to(state: &State, id: WalletId, limit: Amount) -> Result<Amount, Refusal> {
-    let holding = custody::wallet(state, id)?.holding()?;
+    let holding = state.holding(id)?;
     let asset = holding.network.native_asset();
-    let policy = &state.charter.in_force()?.policy;
+    let policy = state.policy()?;
     let Some(ceiling) = policy.ceiling(id, (holding.network, holding.tier), asset) else {
-        return refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
+        return Rule::OwnNode.refuse(format!("the policy has no `wallet-ceiling` for wallet {id}"));
     };
-    let room = limit.min(ceiling.most).checked_sub(node_balance(state, holding.network));
+    let room = limit.min(ceiling.max).checked_sub(node_balance(state, holding.network));
     Ok(room.unwrap_or(Amount::ZERO))
 }
 
@@ -58,12 +53,7 @@ fn node_balance(state: &State, network: Network) -> Amount {
     let credited = wallets_on(state, network).map(|(_, holding)| holding.funds.total(asset));
     let arriving = state.arriving.iter().filter_map(|id| state.deposits.get(id)?.seen());
     let arriving = arriving.filter(|seen| state.network_of(seen.wallet) == Some(network));
-    sum(credited.chain(arriving.map(|seen| seen.amount)))
-}
-
-fn sum(mut amounts: impl Iterator<Item = Amount>) -> Amount {
-    let sum = amounts.try_fold(Amount::ZERO, Amount::checked_add);
-    sum.unwrap_or(Amount::new(u128::MAX))
+    credited.chain(arriving.map(|seen| seen.amount)).fold(Amount::ZERO, Amount::saturating_add)
 }
 
 /// What other refills will bring: those that people were asked about or approved, and those that the node hasn't
@@ -74,7 +64,7 @@ fn refills_under_way(state: &State, network: Network, node_address: &Address) ->
     let requests = coming
         .filter_map(|transfer| transfer.request().or_else(|| Some(&transfer.watched()?.request)));
     let refills = requests.filter(|request| request.intent.destination == *node_address);
-    sum(refills.map(|request| request.intent.amount))
+    refills.map(|request| request.intent.amount).fold(Amount::ZERO, Amount::saturating_add)
 }
 
 /// Whether the node has reported an output of the payment's transaction. It has at most two: the payment and its
@@ -98,7 +88,7 @@ pub(super) fn check_owner(
     if owner == Some(*account) {
         return Ok(());
     }
-    refuse(format!(
+    Rule::OwnNode.refuse(format!(
         "refills arrive at the wallet's first address, so give it to the institution's account {account} before \
          anybody else gets one"
     ))
@@ -106,7 +96,7 @@ pub(super) fn check_owner(
 
 /// Refuses a deposit above the ceiling, because a compromised gate could report it. A quorum can raise the ceiling.
 pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
-    let network = custody::wallet(state, seen.wallet)?.holding()?.network;
+    let network = state.holding(seen.wallet)?.network;
     if !network.has_own_node() {
         return Ok(());
     }
@@ -121,7 +111,7 @@ pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Ref
     if seen.amount <= room {
         return Ok(());
     }
-    refuse(format!(
+    Rule::OwnNode.refuse(format!(
         "the node may get {room} more, not {}: if the node itself shows this payment, ask a quorum to raise \
          the ceiling",
         seen.amount
@@ -130,16 +120,16 @@ pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Ref
 
 /// Checks a payment that brings funds to a node of ours, or takes the money that covers one.
 pub(super) fn check_payment(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    let policy = &state.charter.in_force()?.policy;
+    let policy = state.policy()?;
     let networks_with_node = policy.upkeep.iter().filter(|(network, upkeep)| {
         upkeep.node.is_some() && network.native_asset() == intent.asset
     });
     for (network, upkeep) in networks_with_node {
-        let is_refill = upkeep.node.as_ref().is_some_and(|node| node.fills == intent.destination);
+        let is_refill = upkeep.node.as_ref().is_some_and(|node| node.funding == intent.destination);
         if is_refill && intent.network != *network {
             let room = room_for_refill(state, *network, &intent.destination)?;
             if intent.account != upkeep.account || intent.amount > room {
-                return refuse(format!(
+                return Rule::OwnNode.refuse(format!(
                     "the node may get {room} more, and only from the institution's account {}",
                     upkeep.account
                 ));
@@ -160,7 +150,7 @@ pub(crate) fn check_booking(
     account: AccountId,
     amount: Amount,
 ) -> Result<(), Refusal> {
-    let upkeeps = state.charter.in_force()?.policy.upkeep.iter();
+    let upkeeps = state.policy()?.upkeep.iter();
     let mut covered =
         upkeeps.filter(|(_, upkeep)| upkeep.node.is_some() && upkeep.account == account);
     covered.try_for_each(|(network, _)| check_covered(state, *network, account, amount))
@@ -173,10 +163,10 @@ fn check_covered(
     account: AccountId,
     outgoing: Amount,
 ) -> Result<(), Refusal> {
-    let available = custody::account(state, account)?.claim()?.available();
+    let available = state.claim(account)?.available();
     let must_keep = node_balance(state, network);
     if available.checked_sub(outgoing).is_some_and(|left| left < must_keep) {
-        return refuse(format!(
+        return Rule::OwnNode.refuse(format!(
             "account {account} must keep {must_keep}, because its node has as much"
         ));
     }
@@ -201,23 +191,22 @@ fn room_for_refill(
 
 /// The institution's wallets on this network. Normally one.
 fn wallets_on(state: &State, network: Network) -> impl Iterator<Item = (WalletId, &Holding)> {
-    let holdings =
-        state.wallets.iter().filter_map(|(id, wallet)| Some((*id, wallet.holding().ok()?)));
-    holdings.filter(move |(_, holding)| holding.network == network)
+    state.holdings().filter(move |(_, holding)| holding.network == network)
 }
 
 /// Checks that a move opens a channel to a peer of the policy, or closes one. Both leave the money with the node.
 pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(), Refusal> {
     let MoveRequested { intent, internal } = requested;
     if internal.to != intent.wallet || internal.from != AddressPath::OWN || intent.includes_fee {
-        return refuse("a channel belongs to the wallet's own node, and its fee is added");
+        let reason = "a channel belongs to the wallet's own node, and its fee is added";
+        return Rule::OwnNode.refuse(reason);
     }
     // Nobody approves a move, so it must not pay an invoice of the peer.
     if intent.request.is_some() {
-        return refuse("a channel is opened without an invoice");
+        return Rule::OwnNode.refuse("a channel is opened without an invoice");
     }
     if is_channel(&intent.destination) != intent.amount.is_zero() {
-        return refuse("a channel is opened with an amount, and closed without one");
+        return Rule::OwnNode.refuse("a channel is opened with an amount, and closed without one");
     }
     check_peer(state, intent)
 }
@@ -229,7 +218,8 @@ pub(super) fn check_peer(state: &State, intent: &Intent) -> Result<(), Refusal> 
         return Ok(());
     }
     let peer = &intent.destination;
-    refuse(format!("the policy names no peer {peer} under `upkeep` of {}", intent.network))
+    let reason = format!("the policy names no peer {peer} under `upkeep` of {}", intent.network);
+    Rule::OwnNode.refuse(reason)
 }
 
 /// Whether the destination is a node, by its public key. No Bitcoin address begins like this.

@@ -1,9 +1,8 @@
 //! Proposals: who is asked, whose answers count, and what follows from them.
 
-use super::{Events, request::judge_again};
+use super::{Decided, Events, request::judge_again};
 use crate::{
-    Aggregate as _, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
-    aggregate::existing_or_new,
+    Event, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
     charter::{CharterInForce, Role},
     policy::Quorums,
     proposal::{
@@ -28,22 +27,13 @@ pub(super) struct NewProposal {
     pub(super) expires_at: Timestamp,
 }
 
-pub(super) fn find(state: &State, id: ProposalId) -> Result<&Proposal, Refusal> {
-    state.proposals.get(&id).ok_or_else(|| {
-        Refusal::new(
-            Rule::ProposalNotOpen,
-            "there is no such proposal, or it was closed more than a week ago",
-        )
-    })
-}
-
 pub(super) fn open(
     state: &State,
     new_proposal: NewProposal,
     subject: Subject,
     quorums: Quorums,
     now: Timestamp,
-) -> Result<Vec<ProposalEvent>, Refusal> {
+) -> Decided {
     let NewProposal { id, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
     charter.may_ask(maker, &subject)?;
@@ -58,8 +48,7 @@ pub(super) fn open(
     } else {
         charter.policy.proposal_lifetime_s
     };
-    let proposal = existing_or_new(&state.proposals, &id);
-    proposal.decide(proposal::Command::Open { opened, now, lifetime_s })
+    state.ask_proposal(id, proposal::Command::Open { opened, now, lifetime_s })
 }
 
 /// Refuses another proposal of a person with too many open ones. Clients' transfers have a limit of their own.
@@ -71,11 +60,11 @@ fn check_open_count(state: &State, maker: PersonId, subject: &Subject) -> Result
     let open_proposals = state.open_proposals.range(ids);
     let refuse = |most: usize, what: &str| {
         let reason = format!("{maker} has {most} open proposals{what}: cancel some first");
-        Err(Refusal::new(Rule::CountLimit, reason))
+        Rule::CountLimit.refuse(reason)
     };
     let is_policy = |subject: &Subject| matches!(subject, Subject::PolicyChange(_));
     let is_open_policy = |(_, id): &&(PersonId, ProposalId)| {
-        let answers = state.proposals.get(id).and_then(Proposal::answers);
+        let answers = state.proposal(*id).answers();
         answers.is_some_and(|answers| is_policy(&answers.opened.subject))
     };
     if open_proposals.clone().count() >= MAX_OPEN_PROPOSALS {
@@ -94,16 +83,15 @@ pub(super) fn propose(
     new_proposal: NewProposal,
     subject: Subject,
     now: Timestamp,
-) -> Result<Events, Refusal> {
+) -> Decided {
     if matches!(subject, Subject::Transfer(_) | Subject::KeyCeremony(_) | Subject::ChangeKey(_)) {
         let reason = "transfers, keys and changes of keys have requests of their own";
-        return Err(Refusal::new(Rule::ProposalKind, reason));
+        return Rule::ProposalKind.refuse(reason);
     }
     let NewProposal { id, maker, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
     subject.question().check(state, &ApprovedProposal { id, maker, quorums: &quorums })?;
-    let events = open(state, new_proposal, subject, quorums, now)?;
-    Ok(Events::default().with(Stream::Proposal(id), events))
+    open(state, new_proposal, subject, quorums, now)
 }
 
 pub(super) fn answer(
@@ -111,13 +99,11 @@ pub(super) fn answer(
     id: ProposalId,
     signed: &SignedAnswer,
     now: Timestamp,
-) -> Result<Events, Refusal> {
-    let proposal = find(state, id)?;
-    let answers = answers_unless_closed(proposal)?;
+) -> Decided {
+    let answers = state.proposal(id).answers_unless_closed()?;
     // This is checked before the signature, so that makers get this reason whatever they signed with.
     if signed.approver == answers.opened.maker {
-        let reason = "whoever made the proposal can't answer it";
-        return Err(Refusal::new(Rule::MakerChecker, reason));
+        return Rule::MakerChecker.refuse("whoever made the proposal can't answer it");
     }
     let charter = state.charter.in_force()?;
     check_program(charter, &answers.opened.subject, signed.approver)?;
@@ -125,22 +111,29 @@ pub(super) fn answer(
     let context = proposal_context(state, id)?;
     let verified = statement::verify_answer(state, &context, answers, signed)?;
     let approvers = approvers(state, answers)?;
-    let events = proposal.decide(proposal::Command::Answer { answer: verified, approvers, now })?;
-    let reached = events.iter().any(|event| matches!(event, ProposalEvent::QuorumReached(_)));
-    let rejected = events.iter().any(|event| matches!(event, ProposalEvent::Rejected(_)));
-    let mut decision = Events::default().with(Stream::Proposal(id), events);
-    if reached {
-        let Opened { subject, maker, quorums, .. } = &answers.opened;
-        let approved = ApprovedProposal { id, maker: *maker, quorums };
-        decision.join(subject.question().carry_out(state, &approved)?);
-        if !subject.question().stays_approved() {
-            decision.add(Stream::Proposal(id), vec![ProposalEvent::from(proposal::Fulfilled {})]);
-        }
-    } else if rejected {
-        let question = answers.opened.subject.question();
-        decision.join(question.call_off(state, Command::Reject, "its quorum said no")?);
+    let events =
+        state.ask_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;
+    let Opened { subject, maker, quorums, .. } = &answers.opened;
+    let question = subject.question();
+    if events.any(|event| matches!(event, Event::Proposal(ProposalEvent::Rejected(_)))) {
+        return Ok(events.and(question.call_off(state, Command::Reject, "its quorum said no")?));
     }
-    Ok(decision)
+    if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
+        return Ok(events);
+    }
+    let approved = ApprovedProposal { id, maker: *maker, quorums };
+    let events = events.and(question.carry_out(state, &approved)?);
+    Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
+}
+
+/// Closes a proposal, because what it approved has happened.
+pub(super) fn fulfilled(id: ProposalId) -> Events {
+    Events::one(Stream::Proposal(id), ProposalEvent::from(proposal::Fulfilled {}))
+}
+
+/// Voids the approvals of a proposal that can't be carried out any more.
+pub(super) fn void(state: &State, id: ProposalId, reason: &str) -> Decided {
+    state.ask_proposal(id, proposal::Command::Void { reason: reason.to_owned() })
 }
 
 /// Returns whose answers count, by the charter and the policy in force.
@@ -166,11 +159,8 @@ pub fn can_answer(
     person: PersonId,
     now: Timestamp,
 ) -> Result<(), Refusal> {
-    let proposal = find(state, id)?;
-    let Proposal::Open(answers) = proposal else {
-        let reason = format!("the proposal is {}", proposal.name());
-        return Err(Refusal::new(Rule::ProposalNotOpen, reason));
-    };
+    let proposal = state.proposal(id);
+    let Proposal::Open(answers) = proposal else { return proposal.not_open() };
     let charter = state.charter.in_force()?;
     check_program(charter, &answers.opened.subject, person)?;
     answers.check_approver(person, lapsed(charter, answers).contains(&person), now)?;
@@ -216,7 +206,7 @@ fn check_program(
     }
     let reason =
         format!("{person} is a program, and programs decide only about transfers and bookings");
-    Err(Refusal::new(Rule::ApproverNotInGroup, reason))
+    Rule::ApproverNotInGroup.refuse(reason)
 }
 
 /// Refuses answers about a policy that was compared with another one than the one in force.
@@ -227,7 +217,7 @@ fn check_current(charter: &CharterInForce, opened: &Opened) -> Result<(), Refusa
         let reason = format!(
             "it would follow version {compared_version}, and version {version} is in force"
         );
-        return Err(Refusal::new(Rule::PolicyInvalid, reason));
+        return Rule::PolicyInvalid.refuse(reason);
     }
     Ok(())
 }
@@ -242,36 +232,20 @@ pub fn proposal_context(state: &State, id: ProposalId) -> Result<ProposalContext
     Ok(ProposalContext { log: state.charter.in_force()?.log, proposal: id, opened_at })
 }
 
-/// Returns the answers to a proposal that is open or approved, and refuses any other.
-pub(super) fn answers_unless_closed(proposal: &Proposal) -> Result<&Answers, Refusal> {
-    proposal.answers().ok_or_else(|| {
-        Refusal::new(Rule::ProposalNotOpen, format!("the proposal is {}", proposal.name()))
-    })
-}
-
-pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Result<Events, Refusal> {
-    let proposal = find(state, id)?;
-    let answers = answers_unless_closed(proposal)?;
-    let events = proposal.decide(proposal::Command::Cancel { person })?;
-    let mut decision = Events::default().with(Stream::Proposal(id), events);
+pub(super) fn cancel(state: &State, id: ProposalId, person: PersonId) -> Decided {
+    let answers = state.proposal(id).answers_unless_closed()?;
+    let events = state.ask_proposal(id, proposal::Command::Cancel { person })?;
     let question = answers.opened.subject.question();
-    decision.join(question.call_off(
-        state,
-        Command::Cancel { person },
-        "its maker took it back",
-    )?);
-    Ok(decision)
+    let cancel = Command::Cancel { person };
+    Ok(events.and(question.call_off(state, cancel, "its maker took it back")?))
 }
 
-pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> Result<Events, Refusal> {
-    let proposal = find(state, id)?;
-    let answers = answers_unless_closed(proposal)?;
-    let is_void = is_void(state, proposal);
-    let events = proposal.decide(proposal::Command::Expire { is_void, now })?;
-    let mut decision = Events::default().with(Stream::Proposal(id), events);
+pub(super) fn expire(state: &State, id: ProposalId, now: Timestamp) -> Decided {
+    let answers = state.proposal(id).answers_unless_closed()?;
+    let is_void = is_void(state, state.proposal(id));
+    let events = state.ask_proposal(id, proposal::Command::Expire { is_void, now })?;
     let reason =
         if is_void { "too few people can approve it any more" } else { "its time ran out" };
     let question = answers.opened.subject.question();
-    decision.join(question.call_off(state, Command::Expire, reason)?);
-    Ok(decision)
+    Ok(events.and(question.call_off(state, Command::Expire, reason)?))
 }

@@ -1,26 +1,25 @@
 //! Differences between the log and other records, and who resolves them.
 
-use super::{Events, custody};
+use super::{Decided, ask};
 use crate::{
-    Aggregate as _, Refusal, Rule, State, Stream,
+    Rule, State, Stream,
     charter::Role,
     reconciliation::{self, DifferenceFound, DifferenceKind, DifferenceResolved},
 };
 
-pub(super) fn find(state: &State, difference: DifferenceFound) -> Result<Events, Refusal> {
+pub(super) fn find(state: &State, difference: DifferenceFound) -> Decided {
     let charter = state.charter.in_force()?;
     if !charter.people.contains_key(&difference.owner) {
         let reason = format!("its owner {} is not in the charter", difference.owner);
-        return Err(Refusal::new(Rule::RoleMissing, reason));
+        return Rule::RoleMissing.refuse(reason);
     }
-    if let DifferenceKind::Balance { wallet, .. } = &difference.what {
-        custody::wallet(state, *wallet)?;
+    if let DifferenceKind::Balance { wallet, .. } = &difference.kind {
+        state.holding(*wallet)?;
     }
-    let events = state.reconciliation.decide(reconciliation::Command::Find(difference))?;
-    Ok(Events::default().with(Stream::Reconciliation, events))
+    ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Find(difference))
 }
 
-pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> Result<Events, Refusal> {
+pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> Decided {
     let owner = state.reconciliation.get(resolved.difference).map(|difference| difference.owner);
     let charter = state.charter.in_force()?;
     // The owner may have left the institution.
@@ -29,6 +28,5 @@ pub(super) fn resolve(state: &State, resolved: DifferenceResolved) -> Result<Eve
     {
         charter.require_role(resolved.person, Role::Officer)?;
     }
-    let events = state.reconciliation.decide(reconciliation::Command::Resolve(resolved))?;
-    Ok(Events::default().with(Stream::Reconciliation, events))
+    ask(Stream::Reconciliation, &state.reconciliation, reconciliation::Command::Resolve(resolved))
 }

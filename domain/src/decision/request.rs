@@ -4,17 +4,15 @@
 //! stricter policy does.
 
 use super::{
-    Events, clearance, clients, custody, freeze, holds, own_node,
+    Decided, clearance, clients, custody, freeze, holds, own_node,
     proposal::{self, NewProposal},
 };
 use crate::{
-    Aggregate as _, ClientId, Intent, PersonId, Refusal, Rule, State, Stream, Timestamp,
-    TransferId, WalletId,
-    aggregate::existing_or_new,
+    ClientId, Intent, PersonId, Refusal, Rule, State, Timestamp, TransferId, WalletId,
     cancellation,
     charter::Role,
     policy::{Case, Facts, Label, Policy, PolicyDecision, Valuation},
-    proposal::ProposedTransfer,
+    proposal::{ProposedTransfer, check_expiry},
     transfer::{self, Requested, TransferRequest},
     usage::Late,
     wallet::paid_successor,
@@ -30,10 +28,10 @@ pub(super) fn request(
     intent: &Intent,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Result<Events, Refusal> {
+) -> Decided {
     state.charter.in_force()?.may(new_proposal.maker, &[Role::Initiator])?;
     clearance::check_listed(state, &intent.destination)?;
-    let claim = custody::account(state, intent.account)?.claim()?;
+    let claim = state.claim(intent.account)?;
     // Such an account has a withheld deposit, which goes back to its sender or to an authority. So it doesn't
     // matter whether the client can be paid out.
     if claim.only_to.is_none() {
@@ -51,7 +49,7 @@ fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     let reason = format!(
         "{MAX_WAITING} transfers of client {client} wait for an approval: approve or cancel some first"
     );
-    Err(Refusal::new(Rule::CountLimit, reason))
+    Rule::CountLimit.refuse(reason)
 }
 
 /// Requests a transfer. `refills` is the wallet of ours that gets it, if the server asks.
@@ -61,10 +59,10 @@ pub(super) fn record_request(
     refills: Option<WalletId>,
     new_proposal: NewProposal,
     now: Timestamp,
-) -> Result<Events, Refusal> {
+) -> Decided {
     let NewProposal { id: proposal, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
-    let client = custody::account(state, intent.account)?.claim()?.client;
+    let client = state.claim(intent.account)?.client;
     custody::check_admitted(state, intent.asset)?;
     check_token(&charter.policy, intent)?;
     custody::check_restricted(state, intent)?;
@@ -74,7 +72,7 @@ pub(super) fn record_request(
     check_payment_request(state, intent, now)?;
     own_node::check_payment(state, intent)?;
     if intent.fee_cap.is_zero() {
-        return Err(Refusal::new(Rule::FeeCap, "the fee cap is 0, but every network takes a fee"));
+        return Rule::FeeCap.refuse("the fee cap is 0, but every network takes a fee");
     }
     // Something must arrive even if the network takes the highest fee.
     intent.amount_after_fee(intent.fee_cap)?;
@@ -82,7 +80,8 @@ pub(super) fn record_request(
     let decided = evaluate(state, &charter.policy, &judged, None)?;
     let needs_clearance = decided.allowed().is_ok() && !decided.checks.is_empty();
     if needs_clearance {
-        check_expiry(state.transfer_lifetime_s(intent.wallet)?, expires_at, now)?;
+        // Its proposal is opened only after compliance has cleared the transfer, so this is checked here too.
+        check_expiry(expires_at, now, state.transfer_lifetime_s(intent.wallet)?)?;
     }
     let requested = Requested {
         intent: intent.clone(),
@@ -94,32 +93,18 @@ pub(super) fn record_request(
         cleared_until: needs_clearance.then_some(expires_at),
     };
     let request = TransferRequest::requested(&requested, now);
-    let transfer = existing_or_new(&state.transfers, &intent.transfer);
     let command = transfer::Command::Request { proposal, requested: requested.into() };
-    let transfer_events = transfer.decide(command)?;
+    let events = state.ask_transfer(intent.transfer, command)?;
     check_fees_from(state, &charter.policy, intent, client)?;
-    let mut decision = Events::default().with(Stream::Transfer(intent.transfer), transfer_events);
     // A request that the policy refuses is recorded too, but reserves nothing and asks nobody.
-    let Ok(quorums) = decided.allowed() else { return Ok(decision) };
-    holds::place(state, intent, &request.held()?, &mut decision)?;
+    let Ok(quorums) = decided.allowed() else { return Ok(events) };
+    let events = events.and(holds::place(state, intent, &request.held()?)?);
     // The proposal is opened after compliance has cleared the transfer.
     if needs_clearance {
-        return Ok(decision);
+        return Ok(events);
     }
     let subject = transfer_subject(state, &request, &decided, now)?;
-    let opened = proposal::open(state, new_proposal, subject.into(), quorums.clone(), now)?;
-    Ok(decision.with(Stream::Proposal(proposal), opened))
-}
-
-/// Checks when the request expires, by the same rule as for a proposal. Its proposal is opened only after
-/// compliance has cleared the transfer.
-fn check_expiry(lifetime_s: u64, expires_at: Timestamp, now: Timestamp) -> Result<(), Refusal> {
-    let latest = now.plus_seconds(lifetime_s);
-    if expires_at > now && expires_at <= latest {
-        return Ok(());
-    }
-    let reason = format!("it must expire after {now}, and at {latest} at the latest");
-    Err(Refusal::new(Rule::ProposalExpiry, reason))
+    Ok(events.and(proposal::open(state, new_proposal, subject.into(), quorums.clone(), now)?))
 }
 
 /// Returns what people are asked about a transfer that was requested at `at`.
@@ -160,14 +145,14 @@ pub(super) fn transfer_subject(
 /// Checks that the wallet may pay this. A rotated wallet pays only what its sweeps leave behind,
 /// because its successor pays everything else.
 fn check_paying_wallet(state: &State, policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
-    let holding = custody::wallet(state, intent.wallet)?.holding()?;
+    let holding = state.holding(intent.wallet)?;
     let left = holding.left_behind(intent.asset, &policy.tokens);
     if left.is_none_or(|left| intent.amount > left) {
         holding.check_not_rotated()?;
     }
     if !intent.is_on(holding.network) {
         let reason = format!("wallet {} is on {}", intent.wallet, holding.network);
-        return Err(Refusal::new(Rule::WalletState, reason));
+        return Rule::WalletState.refuse(reason);
     }
     Ok(())
 }
@@ -181,27 +166,27 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
         }
         if own_node::is_node(&intent.destination) {
             let reason = "a node is paid by an invoice: without one, this would open a channel";
-            return Err(Refusal::new(Rule::PaymentRequest, reason));
+            return Rule::PaymentRequest.refuse(reason);
         }
-        let policy = &state.charter.in_force()?.policy;
+        let policy = state.policy()?;
         let listed = policy.listed(intent.network, &intent.destination);
         if listed.is_none_or(|destination| !destination.address.is_any()) {
             return Ok(());
         }
         let reason = "everybody can be paid by an invoice: other destinations must be on the allowlist \
                        themselves";
-        return Err(Refusal::new(Rule::DestinationAllowlist, reason));
+        return Rule::DestinationAllowlist.refuse(reason);
     };
     request.check(now)?;
     if let Some(other) = state.payment_requests.get(&request.id) {
         let reason = format!(
             "transfer {other} pays this invoice already: ask the payee for a new one to pay again"
         );
-        return Err(Refusal::new(Rule::PaymentRequest, reason));
+        return Rule::PaymentRequest.refuse(reason);
     }
     if intent.includes_fee {
         let reason = "an invoice names what arrives, so the fee can't come out of the amount";
-        return Err(Refusal::new(Rule::PaymentRequest, reason));
+        return Rule::PaymentRequest.refuse(reason);
     }
     Ok(())
 }
@@ -212,7 +197,7 @@ fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let to = intent.destination.as_str();
     if contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
         let reason = "the destination is the token's own contract, where tokens are lost";
-        return Err(Refusal::new(Rule::DestinationRejects, reason));
+        return Rule::DestinationRejects.refuse(reason);
     }
     Ok(())
 }
@@ -225,24 +210,23 @@ fn check_fees_from(
     intent: &Intent,
     client: ClientId,
 ) -> Result<(), Refusal> {
-    let refuse = |reason: String| Err(Refusal::new(Rule::FeesFrom, reason));
     let network = intent.network();
     let fees_from = intent.fees_from;
     if intent.asset.is_native() {
         if fees_from == intent.account {
             return Ok(());
         }
-        return refuse("native coins and their fee must come from the same account".to_owned());
+        return Rule::FeesFrom.refuse("native coins and their fee must come from the same account");
     }
-    let claim = custody::account(state, fees_from)?.claim()?;
+    let claim = state.claim(fees_from)?;
     if claim.asset != network.native_asset() {
-        return refuse(format!("fees on {network} are not paid in {}", claim.asset));
+        return Rule::FeesFrom.refuse(format!("fees on {network} are not paid in {}", claim.asset));
     }
     let is_upkeep = policy.upkeep.get(&network).is_some_and(|upkeep| upkeep.account == fees_from);
     if claim.client == client || is_upkeep {
         return Ok(());
     }
-    refuse(format!(
+    Rule::FeesFrom.refuse(format!(
         "account {fees_from} belongs to another client: use one of the same client, or the one \
          that the policy names for the upkeep of {network}"
     ))
@@ -282,7 +266,7 @@ fn evaluate(
 ) -> Result<PolicyDecision, Refusal> {
     let JudgedRequest { intent, refills, maker, client, at, priced } = *judged;
     let charter = state.charter.in_force()?;
-    let wallet_tier = custody::wallet(state, intent.wallet)?.holding()?.tier;
+    let wallet_tier = state.holding(intent.wallet)?.tier;
     let groups = charter.groups();
     let facts = Facts {
         groups: &groups,
@@ -303,8 +287,7 @@ fn judged_again<'a>(
     request: &'a TransferRequest,
 ) -> Result<JudgedRequest<'a>, Refusal> {
     let (Some(maker), Some(client), Some(at)) = (request.maker, request.client, request.at) else {
-        let reason = "the policy has no rules for internal moves";
-        return Err(Refusal::new(Rule::InternalMove, reason));
+        return Rule::InternalMove.refuse("the policy has no rules for internal moves");
     };
     let refills = refilled_wallet(request);
     Ok(JudgedRequest { intent, refills, maker, client, at, priced: request.priced.as_ref() })
@@ -317,7 +300,7 @@ pub(crate) fn judge_again(
     intent: &Intent,
     request: &TransferRequest,
 ) -> Result<PolicyDecision, Refusal> {
-    let policy = &state.charter.in_force()?.policy;
+    let policy = state.policy()?;
     evaluate(state, policy, &judged_again(intent, request)?, None)
 }
 
@@ -334,7 +317,7 @@ pub(crate) fn judge_by_own_clock(
     arrived_at: Option<Timestamp>,
     late: &Late,
 ) -> Result<PolicyDecision, Refusal> {
-    let policy = &state.charter.in_force()?.policy;
+    let policy = state.policy()?;
     let mut judged = judged_again(&request.intent, request)?;
     if let Some(arrived_at) = arrived_at {
         judged.at = arrived_at;

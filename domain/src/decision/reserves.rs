@@ -2,59 +2,57 @@
 //! epoch: somebody opens it, the wallets' keys sign for it, and it is sealed with its totals or
 //! aborted. Here are the rules about who may do that.
 
-use super::{Events, custody, observers};
+use super::{Decided, ask, observers};
 use crate::{
-    Aggregate as _, PersonId, ProposalId, Refusal, Rule, State, Stream, Timestamp,
+    PersonId, ProposalId, Rule, State, Stream, Timestamp,
     charter::Role,
     observation::ChainFact,
     reserves::{Command, Proven, Remark, Remarked},
 };
 
-fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::ReservesState, reason))
-}
-
 /// Decides commands that concern only the epoch itself.
-pub(super) fn record(state: &State, command: Command) -> Result<Events, Refusal> {
-    Ok(Events::default().with(Stream::Reserves, state.reserves.decide(command)?))
+pub(super) fn record(state: &State, command: Command) -> Decided {
+    ask(Stream::Reserves, &state.reserves, command)
 }
 
 /// Opens an epoch, as a quorum or the policy's schedule asks.
-pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Result<Events, Refusal> {
+pub(crate) fn open(state: &State, proposal: Option<ProposalId>) -> Decided {
     if state.reserves.owed().is_empty() {
-        return refuse("no client is owed anything, so there is nothing to prove");
+        let reason = "no client is owed anything, so there is nothing to prove";
+        return Rule::ReservesState.refuse(reason);
     }
     record(state, Command::Open(proposal))
 }
 
-pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Result<Events, Refusal> {
-    let Some(every_s) = state.charter.in_force()?.policy.reserves_every_s else {
-        return refuse("the policy has no schedule for proofs of reserves: ask its quorum");
+pub(super) fn open_by_schedule(state: &State, now: Timestamp) -> Decided {
+    let Some(every_s) = state.policy()?.reserves_every_s else {
+        let reason = "the policy has no schedule for proofs of reserves: ask its quorum";
+        return Rule::ReservesState.refuse(reason);
     };
     match state.reserves.due_at(every_s) {
         Some(due) if due <= now => open(state, None),
-        Some(due) => refuse(format!("the next epoch is due at {due}")),
-        None => refuse("an epoch is open already"),
+        Some(due) => Rule::ReservesState.refuse(format!("the next epoch is due at {due}")),
+        None => Rule::ReservesState.refuse("an epoch is open already"),
     }
 }
 
 /// Records that a wallet's key has signed. The caller has verified the signature. Then the wallet
 /// counts, so observers must have seen what it holds.
-pub(super) fn prove(state: &State, proven: Proven) -> Result<Events, Refusal> {
-    let key = custody::wallet(state, proven.wallet)?.holding()?.key;
-    custody::key(state, key)?.active()?;
+pub(super) fn prove(state: &State, proven: Proven) -> Decided {
+    let key = state.holding(proven.wallet)?.key;
+    state.key(key).active()?;
     observers::check(state, ChainFact::Reserve { epoch: proven.epoch, wallet: proven.wallet })?;
     record(state, Command::Prove(proven))
 }
 
 /// Seals an epoch or gives it up.
-pub(super) fn close(state: &State, person: PersonId, command: Command) -> Result<Events, Refusal> {
+pub(super) fn close(state: &State, person: PersonId, command: Command) -> Decided {
     state.charter.in_force()?.may(person, &[Role::Officer, Role::Initiator])?;
     record(state, command)
 }
 
 /// Only a supervisor can confirm or dispute an epoch, because the institution has sealed it.
-pub(super) fn remark(state: &State, remarked: Remarked) -> Result<Events, Refusal> {
+pub(super) fn remark(state: &State, remarked: Remarked) -> Decided {
     let roles = match remarked.remark {
         Remark::Delivered => [Role::Officer, Role::Initiator],
         Remark::Confirmed | Remark::Disputed => [Role::Auditor, Role::Regulator],

@@ -1,9 +1,8 @@
 //! Signers: they report what they run, officers quarantine them, and custodians visit those without a network.
 
-use super::{Events, labels};
+use super::{Decided, labels};
 use crate::{
-    Aggregate as _, Bytes, ProposalId, Refusal, Rule, SignerId, State, Stream, Timestamp,
-    aggregate::existing_or_new,
+    Bytes, ProposalId, Refusal, Rule, SignerId, State, Timestamp,
     charter::{Enrolment, Role},
     labels::{LabelChanged, Labelled},
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
@@ -20,8 +19,7 @@ pub fn check_trusted<'a>(
     match signers.into_iter().find(quarantined) {
         None => Ok(()),
         Some(signer) => {
-            let reason = format!("an officer quarantined signer {signer}");
-            Err(Refusal::new(Rule::SignerQuarantined, reason))
+            Rule::SignerQuarantined.refuse(format!("an officer quarantined signer {signer}"))
         }
     }
 }
@@ -45,31 +43,25 @@ pub fn check_programs<'a>(
             ),
             None => format!("signer {id} has not said yet which program it runs"),
         };
-        return Err(Refusal::new(Rule::ProgramNotAdmitted, reason));
+        return Rule::ProgramNotAdmitted.refuse(reason);
     }
     Ok(())
 }
 
 /// Records that the server has reached a signer, and what the signer runs. Also records a program that isn't admitted.
-pub(super) fn reach(
-    state: &State,
-    id: SignerId,
-    report: ProgramReport,
-    now: Timestamp,
-) -> Result<Events, Refusal> {
+pub(super) fn reach(state: &State, id: SignerId, report: ProgramReport, now: Timestamp) -> Decided {
     let charter = state.charter.in_force()?;
     if charter.is_offline(id) {
         let reason = format!("signer {id} is offline, so only its visits say what it runs");
-        return Err(Refusal::new(Rule::SignerState, reason));
+        return Rule::SignerState.refuse(reason);
     }
     let text = statement::program(charter.log, id, &report.running, report.at);
     if !has_signed(state, id, &text, &report.signature)? {
         let reason = format!("signer {id} did not sign this report for this log");
-        return Err(Refusal::new(Rule::ReportInvalid, reason));
+        return Rule::ReportInvalid.refuse(reason);
     }
     report.check(now)?;
-    let events = existing_or_new(&state.signers, &id).decide(Command::Reach(report))?;
-    Ok(Events::default().with(Stream::Signer(id), events))
+    state.ask_signer(id, Command::Reach(report))
 }
 
 /// Whether the signer signed `text` with the identity key that the charter lists.
@@ -79,61 +71,57 @@ pub(super) fn has_signed(
     text: &str,
     signature: &Bytes,
 ) -> Result<bool, Refusal> {
+    Ok(statement::verify(&enrolment(state, signer)?.identity_key, text, signature))
+}
+
+/// Refuses signers that the charter doesn't name.
+pub(super) fn check_enrolled<'a>(
+    state: &State,
+    signers: impl IntoIterator<Item = &'a SignerId>,
+) -> Result<(), Refusal> {
+    signers.into_iter().try_for_each(|signer| enrolment(state, *signer).map(drop))
+}
+
+fn enrolment(state: &State, signer: SignerId) -> Result<&Enrolment, Refusal> {
     let unknown =
         || Refusal::new(Rule::SignerState, format!("signer {signer} is not in the charter"));
-    let enrolled = state.charter.in_force()?.signers.get(&signer).ok_or_else(unknown)?;
-    Ok(statement::verify(&enrolled.identity_key, text, signature))
+    state.charter.in_force()?.signers.get(&signer).ok_or_else(unknown)
 }
 
 /// Lets one officer quarantine a signer at once.
-pub(super) fn quarantine(
-    state: &State,
-    id: SignerId,
-    quarantined: Quarantined,
-) -> Result<Events, Refusal> {
+pub(super) fn quarantine(state: &State, id: SignerId, quarantined: Quarantined) -> Decided {
     state.charter.in_force()?.require_role(quarantined.person, Role::Officer)?;
-    let signer = existing_or_new(&state.signers, &id);
-    let events = signer.decide(Command::Quarantine(quarantined))?;
-    Ok(Events::default().with(Stream::Signer(id), events))
+    state.ask_signer(id, Command::Quarantine(quarantined))
 }
 
 /// Records a visit. It can also be recorded after the signer was quarantined, because what it
 /// signed before may be known to others.
-pub(super) fn visit(state: &State, visited: Visited) -> Result<Events, Refusal> {
+pub(super) fn visit(state: &State, visited: Visited) -> Decided {
     let charter = state.charter.in_force()?;
     let id = visited.signer;
-    let refuse = |reason: String| Err(Refusal::new(Rule::VisitInvalid, reason));
     if !charter.is_offline(id) {
-        return refuse(format!("{id} is not an offline signer"));
+        return Rule::VisitInvalid.refuse(format!("{id} is not an offline signer"));
     }
     if visited.custodians.len() < CUSTODIANS {
-        return refuse(format!("{CUSTODIANS} custodians must unlock an offline signer"));
+        let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
+        return Rule::VisitInvalid.refuse(reason);
     }
     let text = statement::visit(charter.log, &visited);
     if !has_signed(state, id, &text, &visited.signature)? {
-        return refuse(format!("signer {id} did not sign these answers"));
+        return Rule::VisitInvalid.refuse(format!("signer {id} did not sign these answers"));
     }
-    let events = existing_or_new(&state.signers, &id).decide(Command::Visit(visited))?;
-    Ok(Events::default().with(Stream::Signer(id), events))
+    state.ask_signer(id, Command::Visit(visited))
 }
 
 /// Records a signer that the charter names from now on, and its label.
-pub(crate) fn enrol(
-    state: &State,
-    enrolment: &Enrolment,
-    proposal: Option<ProposalId>,
-    decision: &mut Events,
-) -> Result<(), Refusal> {
+pub(crate) fn enrol(state: &State, enrolment: &Enrolment, proposal: Option<ProposalId>) -> Decided {
     let enrolled = Enrolled {
         running: enrolment.running.clone(),
         identity_key: enrolment.identity_key.clone(),
         offline: enrolment.is_offline(),
     };
-    let events = existing_or_new(&state.signers, &enrolment.id).decide(Command::Enrol(enrolled))?;
-    decision.add(Stream::Signer(enrolment.id), events);
-    if let Some(label) = enrolment.label.clone() {
-        let changed = LabelChanged { labelled: Labelled::Signer(enrolment.id), label, proposal };
-        decision.add(Stream::Labels, labels::decide(state, changed)?);
-    }
-    Ok(())
+    let events = state.ask_signer(enrolment.id, Command::Enrol(enrolled))?;
+    let Some(label) = enrolment.label.clone() else { return Ok(events) };
+    let changed = LabelChanged { labelled: Labelled::Signer(enrolment.id), label, proposal };
+    Ok(events.and(labels::decide(state, changed)?))
 }

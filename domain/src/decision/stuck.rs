@@ -4,12 +4,11 @@
 //! transfers end because their transactions expired, or because others spent what they need.
 
 use super::{
-    Events, custody, freeze, observers,
-    payment::{burn, charge, check_attempt, find, find_request, fulfil, release},
+    Decided, Events, freeze, observers,
+    payment::{charge, check_attempt, fulfil, release, void},
 };
 use crate::{
-    Aggregate as _, Amount, FundsModel, ProposalId, Refusal, Rule, State, Stream, TransferId,
-    WalletId,
+    Amount, FundsModel, ProposalId, Refusal, Rule, State, Timestamp, TransferId, WalletId,
     transfer::{
         self, Abandoned, Attempts, Lapsed, ReturnAuthorised, ReturnPurpose, SignedAttempt, Transfer,
     },
@@ -23,31 +22,32 @@ pub(super) fn authorise_return(
     state: &State,
     id: TransferId,
     returned: ReturnAuthorised,
-) -> Result<Events, Refusal> {
-    let (transfer, request) = find_request(state, id)?;
+    now: Timestamp,
+) -> Decided {
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     let intent = &request.intent;
     freeze::check(state, intent)?;
+    super::moves::check_budget(state, request, now)?;
     let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_programs(state, &returned.attempt.signers)?;
     if !holding.funds.is_reserved(id) {
-        let reason = "nothing is set aside for this transfer";
-        return Err(Refusal::new(Rule::WalletReserved, reason));
+        return Rule::WalletReserved.refuse("nothing is set aside for this transfer");
     }
     if matches!(returned.returns, ReturnPurpose::Child { .. })
-        && holding.network.funds() != FundsModel::Outputs
+        && !holding.network.funds().has_utxos()
     {
         let reason = "on this network a transaction has no change that a child could spend";
-        return Err(Refusal::new(Rule::AttemptState, reason));
+        return Rule::AttemptState.refuse(reason);
     }
     if matches!(holding.network.funds(), FundsModel::Expiring | FundsModel::Pooled) {
         let reason = "on this network nothing cancels a transaction: wait until it has expired";
-        return Err(Refusal::new(Rule::AttemptState, reason));
+        return Rule::AttemptState.refuse(reason);
     }
     let attempts = transfer.attempts();
     let cancellation_cap =
         attempts.map_or(intent.fee_cap, |attempts| cancellation_cap(state, attempts));
-    let events = transfer.decide(transfer::Command::Return { returned, cancellation_cap })?;
-    Ok(Events::default().with(Stream::Transfer(id), events))
+    state.ask_transfer(id, transfer::Command::Return { returned, cancellation_cap })
 }
 
 /// Returns the most that a cancellation may cost. If a quorum has abandoned the payment, this can
@@ -61,12 +61,12 @@ pub fn cancellation_cap(state: &State, attempts: &Attempts) -> Amount {
 
 /// Refuses to fail a transfer if later ones would then wait for its account nonce for ever.
 pub(super) fn check_gap(state: &State, id: TransferId) -> Result<(), Refusal> {
-    let Ok((_, request)) = find_request(state, id) else { return Ok(()) };
-    let holding = custody::wallet(state, request.intent.wallet)?.holding()?;
+    let Ok(request) = state.request(id) else { return Ok(()) };
+    let holding = state.holding(request.intent.wallet)?;
     if holding.funds.leaves_gap(id) {
         let reason =
             "later transfers wait for its account nonce, so cancel it on its chain instead";
-        return Err(Refusal::new(Rule::NonceGap, reason));
+        return Rule::NonceGap.refuse(reason);
     }
     Ok(())
 }
@@ -77,39 +77,39 @@ pub(super) fn abandon(
     id: TransferId,
     abandoned: Abandoned,
     change: Vec<Coin>,
-) -> Result<Events, Refusal> {
+) -> Decided {
     // The worker may repeat this step, for example after a crash.
-    if matches!(find(state, id)?, Transfer::Closed(transfer::Closed::Abandoned)) {
+    if matches!(state.transfer(id), Transfer::Closed(transfer::Closed::Abandoned)) {
         return Ok(Events::default());
     }
-    let (transfer, request) = find_request(state, id)?;
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     let fee = abandoned.fee;
     let transaction = abandoned.transaction.clone();
-    let events = transfer.decide(transfer::Command::Abandon(abandoned))?;
+    let events = state.ask_transfer(id, transfer::Command::Abandon(abandoned))?;
     observers::check_unpaid(state, transfer)?;
-    let mut decision = Events::default().with(Stream::Transfer(id), events);
-    charge(state, request, Amount::ZERO, fee, &mut decision)?;
-    add_change(state, request.intent.wallet, change, &transaction, &mut decision)?;
-    burn(state, request.proposal, "it was cancelled on its chain", &mut decision)?;
-    fulfil(state, cancellation_proposal(transfer), &mut decision);
-    Ok(decision)
+    Ok(events
+        .and(charge(state, request, Amount::ZERO, fee)?)
+        .and(add_change(state, request.intent.wallet, change, &transaction)?)
+        .and(void(state, request.proposal, "it was cancelled on its chain")?)
+        .and(fulfil(state, cancellation_proposal(transfer))))
 }
 
 /// Closes a transfer whose transactions have all expired, as `chains` has checked. Its funds are free
 /// again.
-pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> Result<Events, Refusal> {
-    let (transfer, request) = find_request(state, id)?;
+pub(super) fn lapse(state: &State, id: TransferId, lapsed: Lapsed) -> Decided {
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     if !matches!(request.intent.network().funds(), FundsModel::Expiring | FundsModel::Pooled) {
         let reason = "on this network a transfer ends only if its transactions are cancelled";
-        return Err(Refusal::new(Rule::TransferState, reason));
+        return Rule::TransferState.refuse(reason);
     }
-    let events = transfer.decide(transfer::Command::Lapse(lapsed))?;
+    let events = state.ask_transfer(id, transfer::Command::Lapse(lapsed))?;
     observers::check_unpaid(state, transfer)?;
-    let mut decision = Events::default().with(Stream::Transfer(id), events);
-    release(state, &request.intent, &mut decision)?;
-    burn(state, request.proposal, "its transactions have expired", &mut decision)?;
-    fulfil(state, cancellation_proposal(transfer), &mut decision);
-    Ok(decision)
+    Ok(events
+        .and(release(state, &request.intent)?)
+        .and(void(state, request.proposal, "its transactions have expired")?)
+        .and(fulfil(state, cancellation_proposal(transfer))))
 }
 
 /// Returns the proposal whose quorum wants the transfer cancelled.
@@ -123,24 +123,22 @@ pub(super) fn add_change(
     id: WalletId,
     change: Vec<Coin>,
     transaction: &str,
-    decision: &mut Events,
-) -> Result<(), Refusal> {
-    let wallet = custody::wallet(state, id)?;
+) -> Decided {
     let mut outpoints = BTreeSet::new();
-    for coin in change {
+    let add = |coin: Coin| {
         if *coin.outpoint.txid != *transaction {
             let reason = "change must be an output of the transfer's own transaction";
-            return Err(Refusal::new(Rule::WalletState, reason));
+            return Rule::WalletState.refuse(reason);
         }
         // The wallet knows only what it had before this decision. If a reorganisation had removed a
         // UTXO that was reserved, the second one would be free for another transfer.
         if !outpoints.insert(coin.outpoint.clone()) {
             let reason = format!("the change has the UTXO {} twice", coin.outpoint);
-            return Err(Refusal::new(Rule::WalletState, reason));
+            return Rule::WalletState.refuse(reason);
         }
-        decision.add(Stream::Wallet(id), wallet.decide(wallet::Command::AddCoin(coin))?);
-    }
-    Ok(())
+        state.ask_wallet(id, wallet::Command::AddCoin(coin))
+    };
+    change.into_iter().map(add).collect()
 }
 
 /// Returns the transaction that has a confirmed payment's change: its child, if it has one.

@@ -17,7 +17,7 @@ pub(super) fn check(
     tier: Tier,
     signers: BTreeSet<SignerId>,
 ) -> Result<(), Refusal> {
-    let holdings = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+    let holdings = state.holdings().map(|(_, holding)| holding);
     let others: Vec<&Holding> =
         holdings.filter(|holding| holding.key != changed.plan.key).collect();
     // No wallet can be warmer than hot.
@@ -25,7 +25,7 @@ pub(super) fn check(
         return Ok(());
     }
     let other_wallets = others.into_iter().filter_map(|holding| {
-        let key = state.keys.get(&holding.key)?.existing().ok()?;
+        let key = state.key(holding.key).existing().ok()?;
         Some((holding.tier, key, key.all_signers()))
     });
     let wallets: Vec<_> = other_wallets.chain([(tier, changed, signers)]).collect();
@@ -62,7 +62,7 @@ pub(super) fn check_network(network: Network, tier: Tier) -> Result<(), Refusal>
         "a wallet on {network} can't be cold: its transactions expire before custodians have \
          visited the offline signers. Use a warm wallet with limits"
     );
-    Err(Refusal::new(Rule::WalletTier, reason))
+    Rule::WalletTier.refuse(reason)
 }
 
 /// Refuses offline signers where nothing but a signer's own clock keeps a payment from being made twice. An offline
@@ -80,7 +80,7 @@ pub(super) fn check_clocks(
         "signer {signer} is offline, and on {network} only a signer's clock keeps a payment from \
          being made twice: use a key that only connected signers hold"
     );
-    Err(Refusal::new(Rule::WalletTier, reason))
+    Rule::WalletTier.refuse(reason)
 }
 
 /// Refuses offline signers in protocols that need more than one visit for each signature, and for
@@ -97,7 +97,7 @@ pub(super) fn check_participants<'a>(
                  in an HSM",
                 protocol.name()
             );
-            Err(Refusal::new(Rule::CeremonyPlan, reason))
+            Rule::CeremonyPlan.refuse(reason)
         }
         Some(_) | None => Ok(()),
     }
@@ -123,7 +123,7 @@ pub(super) fn check_witnesses(
         "the key could never sign: {needed} witnesses would have to cosign the log, and it has \
          {witnesses}. Add outside witnesses, or make fewer participants connected"
     );
-    Err(Refusal::new(Rule::CeremonyPlan, reason))
+    Rule::CeremonyPlan.refuse(reason)
 }
 
 #[cfg(test)]

@@ -6,7 +6,7 @@
 
 use crate::{
     AccountId, Address, Aggregate, Amount, Asset, Corrupt, ProposalId, Refusal, Rule, Timestamp,
-    WalletId, event::events,
+    WalletId, event::events, text::named_enum,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -15,19 +15,59 @@ use std::collections::BTreeSet;
 mod tests;
 
 events! {
-    DepositEvent {
-        /// The deposit is in a block.
-        DepositSeen = "deposit.seen";
-        /// The deposit has enough confirmations, and waits for compliance.
-        Matured = "deposit.matured";
-        /// The deposit has enough confirmations and is cleared. It now belongs to the client.
-        Credited = "deposit.credited";
-        /// Compliance officers decided that the client doesn't get the deposit.
-        Withheld = "deposit.withheld";
-        /// A reorganisation removed the deposit's block. What was credited is taken back.
-        Reorganised = "deposit.reorganised";
-        /// The deposit is in another block.
-        SeenAgain = "deposit.seen-again";
+    DepositEvent:
+
+    /// A payment to an address of ours is in a block.
+    pub struct DepositSeen = "deposit.seen" {
+        pub wallet: WalletId,
+        pub address: Address,
+        /// The account of the address. For a token, the same client's account in that token.
+        pub account: AccountId,
+        pub asset: Asset,
+        pub amount: Amount,
+        pub origin: Origin,
+        /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
+        /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
+        /// log is about several items); or the difference that reconciliation found.
+        pub place: String,
+        pub block: BlockRef,
+        /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub senders: Option<BTreeSet<Address>>,
+    }
+
+    /// The deposit has enough confirmations, and waits for compliance.
+    pub struct Matured = "deposit.matured" {
+        /// Blocks from the deposit's own to the tip, both counted.
+        pub confirmations: u32,
+    }
+
+    /// The deposit has enough confirmations and is cleared. It now belongs to the client.
+    pub struct Credited = "deposit.credited" {
+        /// Blocks from the deposit's own to the tip, both counted.
+        pub confirmations: u32,
+    }
+
+    /// Compliance officers decided that the client doesn't get the deposit.
+    pub struct Withheld = "deposit.withheld" {
+        /// Gets the deposit instead of the client's account. It can only pay the address that compliance
+        /// officers chose.
+        pub account: AccountId,
+        pub ending: WithheldOutcome,
+        /// Blocks from the deposit's own to the tip, both counted.
+        pub confirmations: u32,
+        pub proposal: ProposalId,
+    }
+
+    /// A reorganisation removed the deposit's block. What was credited is taken back.
+    pub struct Reorganised = "deposit.reorganised" {
+        pub block: BlockRef,
+    }
+
+    /// The deposit is in another block.
+    pub struct SeenAgain = "deposit.seen-again" {
+        /// What the new block has. A contract that runs again can pay another amount, or somebody else.
+        pub seen: DepositSeen,
     }
 }
 
@@ -38,27 +78,6 @@ pub struct BlockRef {
     pub height: u64,
     /// As the chain's tools print it: lower-case hex without prefix, or base58.
     pub hash: String,
-}
-
-/// A payment to an address of ours, as a block has it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DepositSeen {
-    pub wallet: WalletId,
-    pub address: Address,
-    /// The account of the address. For a token, the same client's account in that token.
-    pub account: AccountId,
-    pub asset: Asset,
-    pub amount: Amount,
-    pub origin: Origin,
-    /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
-    /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
-    /// log is about several items); or the difference that reconciliation found.
-    pub place: String,
-    pub block: BlockRef,
-    /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub senders: Option<BTreeSet<Address>>,
 }
 
 /// The highest number of senders that a deposit names.
@@ -98,7 +117,7 @@ pub(crate) fn check_name(name: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     let reason = format!("the name of a place or a block can have at most {MAX_NAME_BYTES} bytes");
-    Err(Refusal::new(Rule::DepositState, reason))
+    Rule::DepositState.refuse(reason)
 }
 
 impl DepositSeen {
@@ -106,7 +125,7 @@ impl DepositSeen {
         check_name(&self.place)?;
         if self.senders.as_ref().is_some_and(|senders| senders.len() > MAX_SENDERS) {
             let reason = format!("a deposit names at most {MAX_SENDERS} senders: leave them out");
-            return Err(Refusal::new(Rule::DepositState, reason));
+            return Rule::DepositState.refuse(reason);
         }
         check_name(&self.block.hash)
     }
@@ -130,62 +149,14 @@ impl DepositSeen {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Matured {
-    /// Blocks from the deposit's own to the tip, both counted.
-    pub confirmations: u32,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Credited {
-    /// Blocks from the deposit's own to the tip, both counted.
-    pub confirmations: u32,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Withheld {
-    /// Gets the deposit instead of the client's account. It can only pay the address that compliance
-    /// officers chose.
-    pub account: AccountId,
-    pub ending: WithheldOutcome,
-    /// Blocks from the deposit's own to the tip, both counted.
-    pub confirmations: u32,
-    pub proposal: ProposalId,
-}
-
-/// What becomes of a deposit that its client doesn't get. An ordinary transfer carries it out.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum WithheldOutcome {
-    /// It goes back to whoever sent it.
-    Returned,
-    /// An authority gets it.
-    Surrendered,
-}
-
-impl WithheldOutcome {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Returned => "returned",
-            Self::Surrendered => "surrendered",
-        }
+named_enum! {
+    /// What becomes of a deposit that its client doesn't get. An ordinary transfer carries it out.
+    pub enum WithheldOutcome {
+        /// It goes back to whoever sent it.
+        Returned = "returned",
+        /// An authority gets it.
+        Surrendered = "surrendered",
     }
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Reorganised {
-    pub block: BlockRef,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SeenAgain {
-    /// What the new block has. A contract that runs again can pay another amount, or somebody else.
-    pub seen: DepositSeen,
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -239,6 +210,11 @@ impl Deposit {
         }
     }
 
+    /// Whether it is in a block, and not credited yet.
+    pub(crate) const fn is_waiting(&self) -> bool {
+        matches!(self, Self::Confirming(_) | Self::Checking { .. })
+    }
+
     pub fn seen(&self) -> Option<&DepositSeen> {
         match self {
             Self::Unknown | Self::Settled => None,
@@ -288,7 +264,7 @@ impl Aggregate for Deposit {
                     let reason = format!(
                         "the deposit has {confirmations} confirmations, and needs {required}"
                     );
-                    return Err(Refusal::new(Rule::DepositState, reason));
+                    return Rule::DepositState.refuse(reason);
                 }
                 Ok(vec![if is_cleared {
                     Credited { confirmations }.into()
@@ -311,9 +287,7 @@ impl Aggregate for Deposit {
                 Self::Confirming(seen) | Self::Checking { seen, .. } | Self::Credited(seen),
                 Command::Reorganise,
             ) => Ok(vec![Reorganised { block: seen.block.clone() }.into()]),
-            (state, _) => {
-                Err(Refusal::new(Rule::DepositState, format!("the deposit is {}", state.name())))
-            }
+            (state, _) => Rule::DepositState.refuse(format!("the deposit is {}", state.name())),
         }
     }
 

@@ -1,7 +1,7 @@
 //! Tests of a single deposit. `tests/ledger` tests decisions that involve several aggregates.
 
 use super::*;
-use crate::{AccountId, Amount, WalletId, scenario::given};
+use crate::{AccountId, Amount, WalletId, tests::scenario::given};
 use uuid::Uuid;
 
 fn block(height: u64) -> BlockRef {

@@ -12,11 +12,21 @@ use std::collections::{BTreeMap, BTreeSet};
 mod tests;
 
 events! {
-    FreezeEvent {
-        /// An officer stopped payments at once.
-        Set = "freeze.set";
-        /// A quorum let them continue.
-        Lifted = "freeze.lifted";
+    FreezeEvent:
+
+    /// An officer stopped payments at once.
+    pub struct Set = "freeze.set" {
+        pub freeze: FreezeId,
+        pub scope: FreezeScope,
+        pub person: PersonId,
+        /// No personal data, because the log is never erased.
+        pub reason: String,
+    }
+
+    /// A quorum let them continue, unless another freeze covers them.
+    pub struct Lifted = "freeze.lifted" {
+        pub freeze: FreezeId,
+        pub proposal: ProposalId,
     }
 }
 
@@ -34,24 +44,6 @@ pub enum FreezeScope {
         address: Address,
     },
     Everything,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Set {
-    pub freeze: FreezeId,
-    pub scope: FreezeScope,
-    pub person: PersonId,
-    /// No personal data, because the log is never erased.
-    pub reason: String,
-}
-
-/// Payments continue, unless another freeze covers them.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lifted {
-    pub freeze: FreezeId,
-    pub proposal: ProposalId,
 }
 
 /// The longest reason, in bytes. Reasons are shown to people, and kept for ever.
@@ -120,8 +112,7 @@ impl Freezes {
         match same.filter(is_own).nth(1) {
             None => Ok(()),
             Some(id) => {
-                let reason = format!("your freeze {id} stops {} already", set.scope);
-                Err(Refusal::new(Rule::FreezeState, reason))
+                Rule::FreezeState.refuse(format!("your freeze {id} stops {} already", set.scope))
             }
         }
     }
@@ -143,7 +134,7 @@ impl Freezes {
             None => Ok(()),
             Some((scope, id)) => {
                 let reason = format!("freeze {id} covers {scope}: a quorum must lift it first");
-                Err(Refusal::new(Rule::Frozen, reason))
+                Rule::Frozen.refuse(reason)
             }
         }
     }
@@ -183,7 +174,7 @@ impl std::fmt::Display for FreezeScope {
 pub(crate) fn check_reason(reason: &str) -> Result<(), Refusal> {
     if reason.trim().is_empty() || reason.len() > MAX_REASON {
         let expected = format!("give a reason of 1 to {MAX_REASON} bytes");
-        return Err(Refusal::new(Rule::ReasonMissing, expected));
+        return Rule::ReasonMissing.refuse(expected);
     }
     Ok(())
 }
@@ -210,8 +201,7 @@ impl Aggregate for Freezes {
                         Ok(vec![set.into()])
                     }
                     Some(_) | None => {
-                        let reason = "there is or was a freeze with this id already";
-                        Err(Refusal::new(Rule::IdTaken, reason))
+                        Rule::IdTaken.refuse("there is or was a freeze with this id already")
                     }
                 }
             }
@@ -219,7 +209,7 @@ impl Aggregate for Freezes {
                 if self.standing.contains_key(&freeze) {
                     return Ok(vec![Lifted { freeze, proposal }.into()]);
                 }
-                Err(Refusal::new(Rule::FreezeState, format!("freeze {freeze} is not in force")))
+                Rule::FreezeState.refuse(format!("freeze {freeze} is not in force"))
             }
         }
     }

@@ -1,7 +1,7 @@
 //! Tests which payments a freeze stops and until when, and how many freezes an officer can have.
 
 use super::*;
-use crate::{AccountId, Address, Amount, Network, TransferId, WalletId, scenario::given};
+use crate::{AccountId, Address, Amount, Network, TransferId, WalletId, tests::scenario::given};
 use uuid::Uuid;
 
 const WALLET: WalletId = WalletId(Uuid::from_u128(0x51));

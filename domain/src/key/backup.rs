@@ -1,66 +1,20 @@
 //! Backups of shares: who has pieces of one, and when officers last showed that they can restore
 //! it. The pieces themselves are on paper, and never in the log.
 
-use super::{ActiveKey, Custody, KeyEvent, Protocol};
-use crate::{Bytes, PersonId, Refusal, Rule, SignerId, Timestamp};
-use serde::{Deserialize, Serialize};
+use super::{ActiveKey, BackedUp, Custody, KeyEvent, Protocol, RecoveryDrilled};
+use crate::{Refusal, Rule, SignerId};
 use std::collections::BTreeSet;
 
 /// The most officers with a piece of one share (docs/decisions/0034-backups.md).
 const MAX_OFFICERS: usize = 10;
 
-/// A holder split its share among officers.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct BackedUp {
-    pub signer: SignerId,
-    /// The epoch of the share.
-    pub epoch: u32,
-    /// By the signer's clock.
-    pub taken_at: Timestamp,
-    /// How many pieces restore the share.
-    pub threshold: u16,
-    /// Who has a piece, in the order of the pieces' numbers, which begin at 1.
-    pub officers: Vec<PersonId>,
-    /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
-    /// the holder's public share.
-    pub commitment: Vec<Bytes>,
-    /// Ed25519 by the signer's identity key, over [`crate::statement::backup`].
-    pub signature: Bytes,
-}
-
-/// Officers typed in their pieces, which gave the holder's share. The signer stored nothing.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RecoveryDrilled {
-    pub signer: SignerId,
-    /// The epoch of the share.
-    pub epoch: u32,
-    /// By the signer's clock.
-    pub taken_at: Timestamp,
-    pub officers: Vec<PersonId>,
-    /// Ed25519 by the signer's identity key, over [`crate::statement::drill`].
-    pub signature: Bytes,
-}
-
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::KeyBackup, reason))
+    Rule::KeyBackup.refuse(reason)
 }
 
 /// The length of a compressed point of the protocol's curve, in bytes.
 const fn point_length(protocol: Protocol) -> usize {
-    match protocol {
-        Protocol::FrostEd25519 => 32,
-        Protocol::FrostSecp256k1Tr
-        | Protocol::Dkls23Secp256k1
-        | Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519
-        | Protocol::MultisigP2wsh
-        | Protocol::MultisigP2tr => 33,
-    }
+    if matches!(protocol, Protocol::FrostEd25519) { 32 } else { 33 }
 }
 
 impl ActiveKey {
@@ -139,18 +93,5 @@ impl ActiveKey {
             _ if *taken_at < backup.taken_at => refuse("the backup was made after that drill"),
             Some(_) | None => Ok(vec![drilled.into()]),
         }
-    }
-
-    /// Applies a backup or a drill. Returns `false` for other events.
-    pub(super) fn evolve_backup(&mut self, event: &KeyEvent) -> bool {
-        if let KeyEvent::BackedUp(backed_up) = event {
-            self.drilled.remove(&backed_up.signer);
-            self.backups.insert(backed_up.signer, backed_up.clone());
-        } else if let KeyEvent::RecoveryDrilled(drilled) = event {
-            self.drilled.insert(drilled.signer, drilled.taken_at);
-        } else {
-            return false;
-        }
-        true
     }
 }

@@ -60,15 +60,11 @@ pub enum ChangeCommand {
     },
 }
 
-fn refuse<T>(rule: Rule, reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(rule, reason))
-}
-
 impl KeyChange {
     /// The holders after this change. Refuses a change that is impossible for this key. The caller
     /// checks whether signers are enrolled and trusted.
     pub fn holders_after(&self, active: &ActiveKey) -> Result<BTreeMap<u16, SignerId>, Refusal> {
-        let refuse_plan = |reason: String| refuse(Rule::CeremonyPlan, reason);
+        let refuse_plan = |reason: String| Rule::CeremonyPlan.refuse(reason);
         if active.plan.protocol.custody() == Custody::Cosigners {
             let reason = "a multisig key has no shares: to change its cosigners, rotate its \
                            wallet to one with other cosigners";
@@ -136,7 +132,7 @@ impl KeyChange {
             return Ok(());
         }
         let reason = format!("name exactly {threshold} different helpers that stay holders");
-        refuse(Rule::CeremonyPlan, reason)
+        Rule::CeremonyPlan.refuse(reason)
     }
 
     /// Without helpers, the joining signer restores its share from a backup: that of the dropped
@@ -150,7 +146,7 @@ impl KeyChange {
         }
         let reason = "without helpers, the joining signer must replace a dropped one whose share \
                        of this epoch is backed up";
-        refuse(Rule::KeyBackup, reason)
+        Rule::KeyBackup.refuse(reason)
     }
 }
 
@@ -159,7 +155,7 @@ impl ActiveKey {
     pub fn change_under_way(&self, epoch: u32) -> Result<&Change, Refusal> {
         match &self.change {
             Some(change) if change.approved && change.epoch == epoch => Ok(change),
-            _ => refuse(Rule::KeyState, format!("no change to epoch {epoch} is under way")),
+            _ => Rule::KeyState.refuse(format!("no change to epoch {epoch} is under way")),
         }
     }
 
@@ -177,7 +173,7 @@ impl ActiveKey {
         match command {
             ChangeCommand::Request { change, proposal, maker } => {
                 if self.change.is_some() {
-                    return refuse(Rule::KeyState, "another change of the key is under way");
+                    return Rule::KeyState.refuse("another change of the key is under way");
                 }
                 change.holders_after(self)?;
                 let epoch = self.next_epoch()?;
@@ -193,11 +189,10 @@ impl ActiveKey {
                 if change.retries >= MAX_RETRIES {
                     let reason =
                         format!("the change was tried {MAX_RETRIES} times: ask a quorum again");
-                    return refuse(Rule::KeyState, reason);
+                    return Rule::KeyState.refuse(reason);
                 }
                 if helpers.is_empty() != change.request.helpers.is_empty() {
-                    return refuse(
-                        Rule::CeremonyPlan,
+                    return Rule::CeremonyPlan.refuse(
                         "the quorum approved another source for the joining signer's share: \
                          helpers or a backup",
                     );
@@ -225,48 +220,48 @@ impl ActiveKey {
         publish_round(&change.rounds, change.holders.len(), published)
     }
 
-    /// Applies an event about a change of shares. Returns `None` for other events, and
-    /// `Some(false)` if the log is damaged.
-    pub(super) fn evolve_change(&mut self, event: &KeyEvent) -> Option<bool> {
-        if let KeyEvent::ChangeRequested(requested) = event {
-            Some(self.begin_change(requested))
-        } else if let KeyEvent::ChangeApproved(approved) = event {
-            Some(self.update_change(approved.epoch, |change| change.approved = true))
-        } else if let KeyEvent::ChangeRetried(retried) = event {
-            Some(self.retry(retried))
-        } else if let KeyEvent::RoundPublished(published) = event {
-            Some(self.update_change(published.epoch, |change| {
+    /// Applies the events that a quarantined key can have too: those about changes and backups of shares. Returns
+    /// `None` if the log is damaged.
+    pub(super) fn evolve_shares(&mut self, event: &KeyEvent) -> Option<()> {
+        use KeyEvent as E;
+        match (&mut self.change, event) {
+            (_, E::BackedUp(backed_up)) => {
+                self.drilled.remove(&backed_up.signer);
+                self.backups.insert(backed_up.signer, backed_up.clone());
+            }
+            (_, E::RecoveryDrilled(drilled)) => {
+                self.drilled.insert(drilled.signer, drilled.taken_at);
+            }
+            (_, E::ChangeRequested(requested)) => self.begin_change(requested)?,
+            (Some(change), E::ChangeApproved(approved)) if change.epoch == approved.epoch => {
+                change.approved = true;
+            }
+            (Some(change), E::ChangeRetried(retried)) => {
+                self.epochs_asked = retried.epoch;
+                change.epoch = retried.epoch;
+                change.retries = change.retries.saturating_add(1);
+                change.request.helpers.clone_from(&retried.helpers);
+                change.rounds.clear();
+                change.confirmed.clear();
+            }
+            (Some(change), E::RoundPublished(published)) if change.epoch == published.epoch => {
                 let round = change.rounds.entry(published.round).or_default();
                 round.insert(published.signer, published.package.clone());
-            }))
-        } else if let KeyEvent::EpochConfirmed(confirmed) = event {
-            Some(self.update_change(confirmed.epoch, |change| {
-                change.confirmed.insert(confirmed.signer, confirmed.clone());
-            }))
-        } else if let KeyEvent::EpochAdvanced(advanced) = event {
-            Some(self.advance(advanced))
-        } else if let KeyEvent::ChangeFailed(failed) = event {
-            let is_under_way = self.update_change(failed.epoch, |_| ());
-            self.change = None;
-            Some(is_under_way)
-        } else {
-            None
-        }
-    }
-
-    /// Updates the change to this epoch. Returns `false` if there is none.
-    fn update_change(&mut self, epoch: u32, update: impl FnOnce(&mut Change)) -> bool {
-        match &mut self.change {
-            Some(change) if change.epoch == epoch => {
-                update(change);
-                true
             }
-            _ => false,
+            (Some(change), E::EpochConfirmed(confirmed)) if change.epoch == confirmed.epoch => {
+                change.confirmed.insert(confirmed.signer, confirmed.clone());
+            }
+            (_, E::EpochAdvanced(advanced)) => self.advance(advanced)?,
+            (Some(change), E::ChangeFailed(failed)) if change.epoch == failed.epoch => {
+                self.change = None;
+            }
+            (_, _) => return None,
         }
+        Some(())
     }
 
-    fn begin_change(&mut self, requested: &ChangeRequested) -> bool {
-        let Ok(holders) = requested.change.holders_after(self) else { return false };
+    fn begin_change(&mut self, requested: &ChangeRequested) -> Option<()> {
+        let holders = requested.change.holders_after(self).ok()?;
         self.epochs_asked = requested.epoch;
         self.change = Some(Change {
             request: requested.change.clone(),
@@ -278,27 +273,16 @@ impl ActiveKey {
             rounds: BTreeMap::new(),
             confirmed: BTreeMap::new(),
         });
-        true
+        Some(())
     }
 
-    fn retry(&mut self, retried: &ChangeRetried) -> bool {
-        self.epochs_asked = retried.epoch;
-        let Some(change) = &mut self.change else { return false };
-        change.epoch = retried.epoch;
-        change.retries = change.retries.saturating_add(1);
-        change.request.helpers.clone_from(&retried.helpers);
-        change.rounds.clear();
-        change.confirmed.clear();
-        true
-    }
-
-    fn advance(&mut self, advanced: &EpochAdvanced) -> bool {
-        let Some(change) = self.change.take() else { return false };
+    fn advance(&mut self, advanced: &EpochAdvanced) -> Option<()> {
+        let change = self.change.take()?;
         let before = std::mem::replace(&mut self.holders, advanced.holders.clone());
         self.former.insert(self.epoch, before);
         self.epoch = advanced.epoch;
         self.public_package = advanced.public_package.clone();
-        change.epoch == advanced.epoch && change.holders == advanced.holders
+        (change.epoch == advanced.epoch && change.holders == advanced.holders).then_some(())
     }
 }
 
@@ -312,7 +296,7 @@ impl Change {
         if self.index_of(signer).is_some() {
             return Ok(());
         }
-        refuse(Rule::SignerState, format!("signer {signer} has no part in this change"))
+        Rule::SignerState.refuse(format!("signer {signer} has no part in this change"))
     }
 
     fn confirm(
@@ -325,7 +309,7 @@ impl Change {
         if confirmed.public_key != *public_key || !self.confirmed.values().all(same) {
             let reason =
                 format!("signer {} confirms other shares than the others", confirmed.signer);
-            return refuse(Rule::CeremonyDisagreement, reason);
+            return Rule::CeremonyDisagreement.refuse(reason);
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

@@ -1,55 +1,187 @@
 //! The events of a key.
 
-use super::{BackedUp, Protocol, RecoveryDrilled};
-use crate::{Bytes, KeyId, PersonId, ProposalId, SignerId, WalletId, event::events, policy::Label};
+use super::Protocol;
+use crate::{
+    Bytes, KeyId, PersonId, ProposalId, SignerId, Timestamp, WalletId, event::events, policy::Label,
+};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
 events! {
-    KeyEvent {
-        /// Somebody asked a quorum for a new key.
-        CeremonyRequested = "key.ceremony-requested";
-        /// The quorum agreed, so signers may begin.
-        CeremonyApproved = "key.ceremony-approved";
-        /// A participant's broadcast in a round. It goes through the log, so that everybody gets
-        /// the same.
-        RoundPublished = "key.round-published";
-        /// A participant generated its part, and confirms the public key.
-        Confirmed = "key.confirmed";
-        /// All participants confirmed the same key.
-        Activated = "key.activated";
-        /// The key signed a text that moves nothing. Before that it can't hold anything.
-        Proven = "key.proven";
-        /// One cosigner of a multisig key showed that it can sign.
-        CosignerProven = "key.cosigner-proven";
-        /// The key signs for this wallet, and for no other.
-        Assigned = "key.assigned";
-        CeremonyFailed = "key.ceremony-failed";
-        /// Signing aborted cryptographically. No signer uses the key until a quorum decides.
-        Quarantined = "key.quarantined";
-        /// An officer took the key out of use. No signer uses it until a quorum decides.
-        Halted = "key.halted";
-        /// A quorum let signers use the key again.
-        Released = "key.released";
-        /// Somebody asked a quorum to change who holds the shares. The public key stays the same.
-        ChangeRequested = "key.change-requested";
-        /// The quorum agreed, so signers may begin.
-        ChangeApproved = "key.change-approved";
-        /// A try failed, so the same change starts again. Nothing of the failed try can be used.
-        ChangeRetried = "key.change-retried";
-        /// A holder has stored its share of the new epoch durably.
-        EpochConfirmed = "key.epoch-confirmed";
-        /// All holders have their new shares. From now on only these sign.
-        EpochAdvanced = "key.epoch-advanced";
-        /// The change failed, so the old shares stay in use.
-        ChangeFailed = "key.change-failed";
-        /// A holder split its share among officers.
-        BackedUp = "key.backed-up";
-        /// Officers showed that their pieces restore the share.
-        RecoveryDrilled = "key.recovery-drilled";
-        /// The key's wallet was rotated, and nothing in it is worth a sweep any more.
-        Retired = "key.retired";
+    KeyEvent:
+
+    /// Somebody asked a quorum for a new key.
+    pub struct CeremonyRequested = "key.ceremony-requested" {
+        pub plan: CeremonyPlan,
+        /// For a multisig key: the cosigners besides the plan's participants.
+        pub cosigners: Vec<Cosigner>,
+        pub proposal: ProposalId,
+        pub maker: PersonId,
     }
+
+    /// The quorum agreed, so signers may begin.
+    pub struct CeremonyApproved = "key.ceremony-approved" {}
+
+    /// A participant's broadcast in a round. It goes through the log, so that everybody gets
+    /// the same.
+    pub struct RoundPublished = "key.round-published" {
+        pub signer: SignerId,
+        /// The epoch of the shares: 1 for a new key, and higher for a change of shares.
+        pub epoch: u32,
+        /// The number of the round, counted from 1.
+        pub round: u16,
+        pub package: Bytes,
+    }
+
+    /// A participant generated its part, and confirms the public key.
+    pub struct Confirmed = "key.confirmed" {
+        pub signer: SignerId,
+        /// In the form that [`Protocol::is_public_key`] accepts.
+        pub public_key: Bytes,
+        /// The protocol's public key package, which is needed to combine partial signatures. For a
+        /// multisig key, the descriptor. Empty for a key that one device holds.
+        pub public_package: Bytes,
+        /// Ed25519 by the signer's identity key, over [`crate::statement::confirmation`].
+        pub signature: Bytes,
+    }
+
+    /// All participants confirmed the same key.
+    pub struct Activated = "key.activated" {
+        pub public_key: Bytes,
+        pub public_package: Bytes,
+    }
+
+    /// The key signed a text that moves nothing. Before that it can't hold anything.
+    pub struct Proven = "key.proven" {
+        /// The epoch of the shares that signed.
+        pub epoch: u32,
+        /// Signatures of [`crate::statement::spend_proof`]: one, or for a multisig key one from each
+        /// cosigner, in the order of the descriptor.
+        pub signatures: Vec<Bytes>,
+    }
+
+    /// One cosigner of a multisig key showed that it can sign. The others may take days.
+    pub struct CosignerProven = "key.cosigner-proven" {
+        pub epoch: u32,
+        /// The cosigner's place in the key's descriptor, counted from 1.
+        pub place: u16,
+        /// Signs [`crate::statement::spend_proof`]. It has 64 bytes and is made like the wallet's
+        /// signatures, or it has 65 bytes as in BIP 137.
+        pub signature: Bytes,
+    }
+
+    /// The key signs for this wallet, and for no other.
+    pub struct Assigned = "key.assigned" {
+        pub wallet: WalletId,
+    }
+
+    pub struct CeremonyFailed = "key.ceremony-failed" {
+        pub reason: String,
+    }
+
+    /// Signing aborted cryptographically. No signer uses the key until a quorum decides.
+    pub struct Quarantined = "key.quarantined" {
+        pub reason: String,
+        /// The signer that has provably cheated, if the protocol can tell.
+        pub culprit: Option<SignerId>,
+    }
+
+    /// An officer took the key out of use. No signer uses it until a quorum decides.
+    pub struct Halted = "key.halted" {
+        pub person: PersonId,
+        /// No personal data, because the log is never erased.
+        pub reason: String,
+    }
+
+    /// A quorum let signers use the key again.
+    pub struct Released = "key.released" {
+        pub proposal: ProposalId,
+    }
+
+    /// Somebody asked a quorum to change who holds the shares. The public key stays the same.
+    pub struct ChangeRequested = "key.change-requested" {
+        pub change: KeyChange,
+        /// The epoch of the new shares. Each try has its own number.
+        pub epoch: u32,
+        pub proposal: ProposalId,
+        pub maker: PersonId,
+    }
+
+    /// The quorum agreed, so signers may begin.
+    pub struct ChangeApproved = "key.change-approved" {
+        pub epoch: u32,
+    }
+
+    /// A try failed, so the same change starts again. Nothing of the failed try can be used.
+    pub struct ChangeRetried = "key.change-retried" {
+        /// The epoch of the new shares.
+        pub epoch: u32,
+        /// Other holders can help this time.
+        pub helpers: Vec<SignerId>,
+        /// Why the last try failed.
+        pub reason: String,
+    }
+
+    /// A holder has stored its share of the new epoch durably.
+    pub struct EpochConfirmed = "key.epoch-confirmed" {
+        pub signer: SignerId,
+        /// The epoch of the new share.
+        pub epoch: u32,
+        /// The same as before the change.
+        pub public_key: Bytes,
+        /// The protocol's public key package, which is needed to combine partial signatures.
+        pub public_package: Bytes,
+        /// Ed25519 by the signer's identity key, over [`crate::statement::epoch_confirmation`].
+        pub signature: Bytes,
+    }
+
+    /// All holders have their new shares. From now on only these sign.
+    pub struct EpochAdvanced = "key.epoch-advanced" {
+        pub epoch: u32,
+        /// The new holders, by number in the protocol.
+        pub holders: BTreeMap<u16, SignerId>,
+        pub public_package: Bytes,
+    }
+
+    /// The change failed, so the old shares stay in use.
+    pub struct ChangeFailed = "key.change-failed" {
+        /// The epoch that will never be in use.
+        pub epoch: u32,
+        pub reason: String,
+    }
+
+    /// A holder split its share among officers.
+    pub struct BackedUp = "key.backed-up" {
+        pub signer: SignerId,
+        /// The epoch of the share.
+        pub epoch: u32,
+        /// By the signer's clock.
+        pub taken_at: Timestamp,
+        /// How many pieces restore the share.
+        pub threshold: u16,
+        /// Who has a piece, in the order of the pieces' numbers, which begin at 1.
+        pub officers: Vec<PersonId>,
+        /// Feldman's commitment: `threshold` points of the protocol's curve, compressed. The first is
+        /// the holder's public share.
+        pub commitment: Vec<Bytes>,
+        /// Ed25519 by the signer's identity key, over [`crate::statement::backup`].
+        pub signature: Bytes,
+    }
+
+    /// Officers showed that their pieces restore the share.
+    pub struct RecoveryDrilled = "key.recovery-drilled" {
+        pub signer: SignerId,
+        /// The epoch of the share.
+        pub epoch: u32,
+        /// By the signer's clock.
+        pub taken_at: Timestamp,
+        pub officers: Vec<PersonId>,
+        /// Ed25519 by the signer's identity key, over [`crate::statement::drill`].
+        pub signature: Bytes,
+    }
+
+    /// The key's wallet was rotated, and nothing in it is worth a sweep any more.
+    pub struct Retired = "key.retired" {}
 }
 
 /// What a ceremony should generate.
@@ -72,107 +204,6 @@ pub struct Cosigner {
     pub name: Label,
     /// The key expression (BIP 380), without derivation steps behind the key.
     pub key: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CeremonyRequested {
-    pub plan: CeremonyPlan,
-    /// For a multisig key: the cosigners besides the plan's participants.
-    pub cosigners: Vec<Cosigner>,
-    pub proposal: ProposalId,
-    pub maker: PersonId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CeremonyApproved {}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RoundPublished {
-    pub signer: SignerId,
-    /// The epoch of the shares: 1 for a new key, and higher for a change of shares.
-    pub epoch: u32,
-    /// The number of the round, counted from 1.
-    pub round: u16,
-    pub package: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Proven {
-    /// The epoch of the shares that signed.
-    pub epoch: u32,
-    /// Signatures of [`crate::statement::spend_proof`]: one, or for a multisig key one from each
-    /// cosigner, in the order of the descriptor.
-    pub signatures: Vec<Bytes>,
-}
-
-/// One cosigner's signature for the proof of a multisig key. The others may take days.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CosignerProven {
-    pub epoch: u32,
-    /// The cosigner's place in the key's descriptor, counted from 1.
-    pub place: u16,
-    /// Signs [`crate::statement::spend_proof`]. It has 64 bytes and is made like the wallet's
-    /// signatures, or it has 65 bytes as in BIP 137.
-    pub signature: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Confirmed {
-    pub signer: SignerId,
-    /// In the form that [`Protocol::is_public_key`] accepts.
-    pub public_key: Bytes,
-    /// The protocol's public key package, which is needed to combine partial signatures. For a
-    /// multisig key, the descriptor. Empty for a key that one device holds.
-    pub public_package: Bytes,
-    /// Ed25519 by the signer's identity key, over [`crate::statement::confirmation`].
-    pub signature: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Activated {
-    pub public_key: Bytes,
-    pub public_package: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CeremonyFailed {
-    pub reason: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Quarantined {
-    pub reason: String,
-    /// The signer that has provably cheated, if the protocol can tell.
-    pub culprit: Option<SignerId>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Assigned {
-    pub wallet: WalletId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Halted {
-    pub person: PersonId,
-    /// No personal data, because the log is never erased.
-    pub reason: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Released {
-    pub proposal: ProposalId,
 }
 
 /// A change of who holds a key. It can't change the threshold, because refreshes that could were
@@ -198,65 +229,3 @@ pub struct Joining {
     /// Its number in the protocol: that of a dropped holder, or the first free one.
     pub index: u16,
 }
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeRequested {
-    pub change: KeyChange,
-    /// The epoch of the new shares. Each try has its own number.
-    pub epoch: u32,
-    pub proposal: ProposalId,
-    pub maker: PersonId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeApproved {
-    pub epoch: u32,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeRetried {
-    /// The epoch of the new shares.
-    pub epoch: u32,
-    /// Other holders can help this time.
-    pub helpers: Vec<SignerId>,
-    /// Why the last try failed.
-    pub reason: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct EpochConfirmed {
-    pub signer: SignerId,
-    /// The epoch of the new share.
-    pub epoch: u32,
-    /// The same as before the change.
-    pub public_key: Bytes,
-    /// The protocol's public key package, which is needed to combine partial signatures.
-    pub public_package: Bytes,
-    /// Ed25519 by the signer's identity key, over [`crate::statement::epoch_confirmation`].
-    pub signature: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct EpochAdvanced {
-    pub epoch: u32,
-    /// The new holders, by number in the protocol.
-    pub holders: BTreeMap<u16, SignerId>,
-    pub public_package: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ChangeFailed {
-    /// The epoch that will never be in use.
-    pub epoch: u32,
-    pub reason: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Retired {}

@@ -2,33 +2,10 @@
 //! log, so that all participants get the same. The key exists once all have confirmed the same one.
 
 use super::{
-    Activated, ActiveKey, Ceremony, CeremonyRequested, Confirmed, Custody, KeyEvent, KeyRequest,
-    MAX_ROUNDS, Proof, RoundPublished,
+    Activated, ActiveKey, Ceremony, Confirmed, Custody, KeyEvent, MAX_ROUNDS, Proof, RoundPublished,
 };
 use crate::{Bytes, Refusal, Rule, SignerId};
 use std::collections::BTreeMap;
-
-impl From<&CeremonyRequested> for KeyRequest {
-    fn from(requested: &CeremonyRequested) -> Self {
-        Self {
-            plan: requested.plan.clone(),
-            cosigners: requested.cosigners.clone(),
-            proposal: requested.proposal,
-        }
-    }
-}
-
-impl From<KeyRequest> for Ceremony {
-    fn from(request: KeyRequest) -> Self {
-        Self {
-            plan: request.plan,
-            cosigners: request.cosigners,
-            proposal: request.proposal,
-            rounds: BTreeMap::new(),
-            confirmed: BTreeMap::new(),
-        }
-    }
-}
 
 impl ActiveKey {
     pub(super) fn from_ceremony(mut ceremony: Ceremony, activated: &Activated) -> Self {
@@ -66,7 +43,6 @@ pub(super) fn publish_round(
     participants: usize,
     published: RoundPublished,
 ) -> Result<Vec<KeyEvent>, Refusal> {
-    let refuse = |reason: String| Err(Refusal::new(Rule::CeremonyDisagreement, reason));
     let message_count = |round| rounds.get(&round).map_or(0, BTreeMap::len);
     let is_due = match published.round.checked_sub(1) {
         Some(0) => true,
@@ -74,14 +50,14 @@ pub(super) fn publish_round(
         None => false,
     };
     if !is_due {
-        return refuse(format!("round {} is not due", published.round));
+        return Rule::CeremonyDisagreement.refuse(format!("round {} is not due", published.round));
     }
     let round = rounds.get(&published.round);
     match round.and_then(|round| round.get(&published.signer)) {
         None => Ok(vec![published.into()]),
         // After a crash, the server may send the same message again.
         Some(package) if *package == published.package => Ok(Vec::new()),
-        Some(_) => refuse(format!(
+        Some(_) => Rule::CeremonyDisagreement.refuse(format!(
             "signer {} already published another message in this round",
             published.signer
         )),
@@ -93,8 +69,7 @@ impl Ceremony {
         if self.plan.participants.contains(&signer) {
             Ok(())
         } else {
-            let reason = format!("signer {signer} does not take part in this ceremony");
-            Err(Refusal::new(Rule::SignerState, reason))
+            Rule::SignerState.refuse(format!("signer {signer} does not take part in this ceremony"))
         }
     }
 
@@ -105,7 +80,7 @@ impl Ceremony {
         self.check_participant(published.signer)?;
         if published.epoch != 1 {
             let reason = format!("a ceremony makes epoch 1, not {}", published.epoch);
-            return Err(Refusal::new(Rule::CeremonyDisagreement, reason));
+            return Rule::CeremonyDisagreement.refuse(reason);
         }
         publish_round(&self.rounds, self.plan.participants.len(), published)
     }
@@ -118,7 +93,7 @@ impl Ceremony {
                 if *maker != signer && !self.confirmed.contains_key(maker) =>
             {
                 let reason = format!("signer {maker} makes the key, and must confirm it first");
-                Err(Refusal::new(Rule::CeremonyDisagreement, reason))
+                Rule::CeremonyDisagreement.refuse(reason)
             }
             (Custody::Whole | Custody::Shares | Custody::Cosigners, _) => Ok(()),
         }
@@ -134,7 +109,7 @@ impl Ceremony {
         if !self.confirmed.values().all(same) {
             let reason =
                 format!("signer {} confirms another key than the others", confirmed.signer);
-            return Err(Refusal::new(Rule::CeremonyDisagreement, reason));
+            return Rule::CeremonyDisagreement.refuse(reason);
         }
         if self.confirmed.contains_key(&confirmed.signer) {
             return Ok(Vec::new());

@@ -11,15 +11,9 @@ mod plan;
 mod proof;
 mod protocol;
 
-pub use backup::{BackedUp, RecoveryDrilled};
 pub use change::{Change, ChangeCommand};
 pub use command::Command;
-pub use event::{
-    Activated, Assigned, CeremonyApproved, CeremonyFailed, CeremonyPlan, CeremonyRequested,
-    ChangeApproved, ChangeFailed, ChangeRequested, ChangeRetried, Confirmed, Cosigner,
-    CosignerProven, EpochAdvanced, EpochConfirmed, Halted, Joining, KeyChange, KeyEvent, Proven,
-    Quarantined, Released, Retired, RoundPublished,
-};
+pub use event::*;
 pub use protocol::{Custody, Protocol};
 
 use crate::{
@@ -148,9 +142,7 @@ impl Key {
     pub fn existing(&self) -> Result<&ActiveKey, Refusal> {
         match self {
             Self::Active(active) | Self::Quarantined(active) => Ok(active),
-            Self::Unknown | Self::Requested(_) | Self::Ceremony(_) | Self::Failed => {
-                Err(Refusal::new(Rule::KeyState, format!("the key is {}", self.name())))
-            }
+            Self::Unknown | Self::Requested(_) | Self::Ceremony(_) | Self::Failed => self.not_now(),
         }
     }
 
@@ -166,16 +158,15 @@ impl Key {
 
     /// The key, if it may be used.
     pub fn active(&self) -> Result<&ActiveKey, Refusal> {
-        match self {
-            Self::Active(active) => Ok(active),
-            Self::Unknown
-            | Self::Requested(_)
-            | Self::Ceremony(_)
-            | Self::Failed
-            | Self::Quarantined(_) => {
-                Err(Refusal::new(Rule::KeyState, format!("the key is {}", self.name())))
-            }
+        if let Self::Active(active) = self { Ok(active) } else { self.not_now() }
+    }
+
+    /// Refuses because the key's state doesn't allow the command.
+    pub(crate) fn not_now<T>(&self) -> Result<T, Refusal> {
+        if let Self::Unknown = self {
+            return Rule::KeyState.refuse("there is no such key");
         }
+        Rule::KeyState.refuse(format!("the key is {}", self.name()))
     }
 }
 
@@ -192,7 +183,7 @@ impl Aggregate for Key {
                 Ok(vec![CeremonyRequested { plan, cosigners, proposal, maker }.into()])
             }
             (_, Command::Request { .. }) => {
-                Err(Refusal::new(Rule::IdTaken, "there is a key with this id already"))
+                Rule::IdTaken.refuse("there is a key with this id already")
             }
             (Self::Requested(_), Command::Approve) => Ok(vec![CeremonyApproved {}.into()]),
             (Self::Ceremony(ceremony), Command::PublishRound(published)) => {
@@ -221,7 +212,7 @@ impl Aggregate for Key {
             }
             (Self::Active(ActiveKey { wallet: Some(wallet), .. }), Command::Assign(_)) => {
                 let reason = format!("the key already signs for wallet {wallet}: use another key");
-                Err(Refusal::new(Rule::KeyState, reason))
+                Rule::KeyState.refuse(reason)
             }
             (Self::Active(active), Command::Assign(assigned)) => {
                 active.check_proven()?;
@@ -237,7 +228,7 @@ impl Aggregate for Key {
             (Self::Quarantined(_), Command::Release { proposal }) => {
                 Ok(vec![Released { proposal }.into()])
             }
-            (state, _) => Err(Refusal::new(Rule::KeyState, format!("the key is {}", state.name()))),
+            (state, _) => state.not_now(),
         }
     }
 
@@ -245,19 +236,17 @@ impl Aggregate for Key {
         use KeyEvent as E;
         let name = self.name();
         let corrupt = || Corrupt { aggregate: Self::KIND, state: name, event: event.kind() };
-        if let Self::Active(active) | Self::Quarantined(active) = self
-            && let Some(is_valid) = active.evolve_change(event)
-        {
-            return if is_valid { Ok(()) } else { Err(corrupt()) };
-        }
-        if let Self::Active(active) | Self::Quarantined(active) = self
-            && active.evolve_backup(event)
-        {
-            return Ok(());
-        }
+
         *self = match (std::mem::take(self), event) {
-            (Self::Unknown, E::CeremonyRequested(requested)) => Self::Requested(requested.into()),
-            (Self::Requested(request), E::CeremonyApproved(_)) => Self::Ceremony(request.into()),
+            (Self::Unknown, E::CeremonyRequested(requested)) => {
+                let CeremonyRequested { plan, cosigners, proposal, maker: _ } = requested.clone();
+                Self::Requested(KeyRequest { plan, cosigners, proposal })
+            }
+            (Self::Requested(KeyRequest { plan, cosigners, proposal }), E::CeremonyApproved(_)) => {
+                let rounds = BTreeMap::new();
+                let confirmed = BTreeMap::new();
+                Self::Ceremony(Ceremony { plan, cosigners, proposal, rounds, confirmed })
+            }
             (Self::Ceremony(mut ceremony), E::RoundPublished(published)) => {
                 let round = ceremony.rounds.entry(published.round).or_default();
                 round.insert(published.signer, published.package.clone());
@@ -286,6 +275,14 @@ impl Aggregate for Key {
             (Self::Requested(_) | Self::Ceremony(_), E::CeremonyFailed(_)) => Self::Failed,
             (Self::Active(active), E::Quarantined(_) | E::Halted(_)) => Self::Quarantined(active),
             (Self::Quarantined(active), E::Released(_)) => Self::Active(active),
+            (Self::Active(mut active), event) => {
+                active.evolve_shares(event).ok_or_else(corrupt)?;
+                Self::Active(active)
+            }
+            (Self::Quarantined(mut active), event) => {
+                active.evolve_shares(event).ok_or_else(corrupt)?;
+                Self::Quarantined(active)
+            }
             (_, _) => return Err(corrupt()),
         };
         Ok(())

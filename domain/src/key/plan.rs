@@ -10,26 +10,26 @@ const MAX_EXPRESSION_BYTES: usize = 256;
 impl CeremonyPlan {
     /// Checks that the protocol can carry out this plan with these cosigners.
     pub fn check(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::CeremonyPlan, reason));
         let holders = self.participants.len();
         let distinct: BTreeSet<_> = self.participants.iter().collect();
         if distinct.len() != holders {
-            return refuse("a signer is named twice".to_owned());
+            return Rule::CeremonyPlan.refuse("a signer is named twice");
         }
         let threshold = usize::from(self.threshold);
         match self.protocol.custody() {
             Custody::Shares if threshold < 2 || threshold > holders || holders > 10 => {
-                refuse(format!(
+                Rule::CeremonyPlan.refuse(format!(
                     "a key in shares needs 2 to 10 holders, at least 2 of whom sign; this is \
                      {threshold} of {holders}"
                 ))
             }
-            Custody::Whole if threshold != 1 || holders == 0 || holders > 10 => refuse(format!(
-                "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
+            Custody::Whole if threshold != 1 || holders == 0 || holders > 10 => Rule::CeremonyPlan
+                .refuse(format!(
+                    "a whole key has 1 to 10 holders, any 1 of whom signs; this is {threshold} of \
                  {holders}"
-            )),
+                )),
             Custody::Shares | Custody::Whole if !cosigners.is_empty() => {
-                refuse("only a multisig key has cosigners besides its holders".to_owned())
+                Rule::CeremonyPlan.refuse("only a multisig key has cosigners besides its holders")
             }
             Custody::Cosigners => self.check_cosigners(cosigners),
             Custody::Shares | Custody::Whole => Ok(()),
@@ -39,14 +39,13 @@ impl CeremonyPlan {
     /// Needs at least one signer, because only signers read the log before they sign. The threshold
     /// must be lower than the number of cosigners, because one key may be lost.
     fn check_cosigners(&self, cosigners: &[Cosigner]) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::CeremonyPlan, reason));
         let threshold = usize::from(self.threshold);
         let total = self.participants.len().saturating_add(cosigners.len());
         if self.participants.is_empty() {
-            return refuse("a multisig key needs one signer at least".to_owned());
+            return Rule::CeremonyPlan.refuse("a multisig key needs one signer at least");
         }
         if !(3..=10).contains(&total) || threshold < 2 || threshold >= total {
-            return refuse(format!(
+            return Rule::CeremonyPlan.refuse(format!(
                 "a multisig key has 3 to 10 cosigners, at least 2 and not all of whom sign; this \
                  is {threshold} of {total}"
             ));
@@ -54,16 +53,16 @@ impl CeremonyPlan {
         let names: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.name).collect();
         let keys: BTreeSet<_> = cosigners.iter().map(|cosigner| &cosigner.key).collect();
         if names.len() != cosigners.len() || keys.len() != cosigners.len() {
-            return refuse("two cosigners have the same name or the same key".to_owned());
+            return Rule::CeremonyPlan.refuse("two cosigners have the same name or the same key");
         }
         if let Some(cosigner) = cosigners.iter().find(|cosigner| !cosigner.name.is_id()) {
             let name = &cosigner.name;
-            return refuse(format!(
+            return Rule::CeremonyPlan.refuse(format!(
                 "the cosigner's name `{name}` must have 1 to 40 of a-z, 0-9 and -"
             ));
         }
         match cosigners.iter().find(|cosigner| cosigner.key.len() > MAX_EXPRESSION_BYTES) {
-            Some(long) => refuse(format!(
+            Some(long) => Rule::CeremonyPlan.refuse(format!(
                 "the key of cosigner {} is not a key expression: it is too long",
                 long.name
             )),

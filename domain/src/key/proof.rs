@@ -20,8 +20,7 @@ impl ActiveKey {
         match self.proof {
             Proof::Given { .. } => Ok(()),
             Proof::Awaited => {
-                let reason = "the key has not shown yet that it can sign";
-                Err(Refusal::new(Rule::KeyUnproven, reason))
+                Rule::KeyUnproven.refuse("the key has not shown yet that it can sign")
             }
         }
     }
@@ -37,26 +36,21 @@ impl ActiveKey {
     /// Only the first signature of each cosigner counts. The caller has verified it, so another one
     /// adds nothing.
     pub(super) fn prove_cosigner(&self, proven: CosignerProven) -> Result<Vec<KeyEvent>, Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::KeyUnproven, reason));
         if self.plan.protocol.custody() != Custody::Cosigners {
-            return refuse(
-                "the key has no cosigners: its holders sign one proof together".to_owned(),
-            );
+            let reason = "the key has no cosigners: its holders sign one proof together";
+            return Rule::KeyUnproven.refuse(reason);
         }
         let places = self.required_signatures();
         if !(1..=places).contains(&usize::from(proven.place)) {
-            return refuse(format!(
+            return Rule::KeyUnproven.refuse(format!(
                 "the key has cosigners at places 1 to {places}, but not at {}",
                 proven.place
             ));
         }
         if !matches!(proven.signature.as_slice().len(), 64 | 65) {
-            return refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)".to_owned());
+            return Rule::KeyUnproven.refuse("a cosigner's proof has 64 bytes, or 65 (BIP 137)");
         }
-        if proven.epoch != self.epoch {
-            let reason = format!("the key is in epoch {}, not {}", self.epoch, proven.epoch);
-            return Err(Refusal::new(Rule::KeyState, reason));
-        }
+        self.check_epoch(proven.epoch)?;
         if self.parts.contains_key(&proven.place) || matches!(self.proof, Proof::Given { .. }) {
             return Ok(Vec::new());
         }
@@ -68,7 +62,7 @@ impl ActiveKey {
         if proven.signatures.len() != required {
             let reason =
                 format!("the proof needs {required} signatures, not {}", proven.signatures.len());
-            return Err(Refusal::new(Rule::KeyUnproven, reason));
+            return Rule::KeyUnproven.refuse(reason);
         }
         // The proof repeats the signatures that were verified and recorded one by one.
         if self.plan.protocol.custody() == Custody::Cosigners
@@ -76,16 +70,18 @@ impl ActiveKey {
         {
             let reason =
                 "the proof must repeat what each cosigner signed, in the descriptor's order";
-            return Err(Refusal::new(Rule::KeyUnproven, reason));
+            return Rule::KeyUnproven.refuse(reason);
         }
-        match self.proof {
-            _ if proven.epoch != self.epoch => {
-                let reason = format!("the key is in epoch {}, not {}", self.epoch, proven.epoch);
-                Err(Refusal::new(Rule::KeyState, reason))
-            }
-            // After a crash, the server may send the same proof again.
-            Proof::Given { epoch } if epoch == self.epoch => Ok(Vec::new()),
-            Proof::Awaited | Proof::Given { .. } => Ok(vec![proven.into()]),
+        self.check_epoch(proven.epoch)?;
+        // After a crash, the server may send the same proof again.
+        let is_known = self.proof == Proof::Given { epoch: self.epoch };
+        Ok(if is_known { Vec::new() } else { vec![proven.into()] })
+    }
+
+    fn check_epoch(&self, epoch: u32) -> Result<(), Refusal> {
+        if epoch == self.epoch {
+            return Ok(());
         }
+        Rule::KeyState.refuse(format!("the key is in epoch {}, not {epoch}", self.epoch))
     }
 }

@@ -1,76 +1,37 @@
 //! The protocols by which keys are generated and used.
 
-use crate::Bytes;
-use serde::{Deserialize, Serialize};
+use crate::{Bytes, text::named_enum};
 
-/// The way in which a key is generated and used. Its name ends with a version. The meaning of a name never changes,
-/// because old entries of the log contain it.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-pub enum Protocol {
-    /// FROST on secp256k1 with Taproot tweaks (RFC 9591, BIP 340/341). Any *t* of *n* shares sign,
-    /// and the whole key exists nowhere.
-    #[serde(rename = "frost-secp256k1-tr/1")]
-    FrostSecp256k1Tr,
-    /// ECDSA on secp256k1, generated inside an HSM (PKCS#11) and not extractable.
-    #[serde(rename = "pkcs11-secp256k1/1")]
-    Pkcs11Secp256k1,
-    /// FROST on edwards25519 (RFC 9591 §6.1): its signatures are plain Ed25519 ones (RFC 8032).
-    #[serde(rename = "frost-ed25519/1")]
-    FrostEd25519,
-    /// ECDSA on secp256k1 by any *t* of *n* shares (Doerner, Kondi, Lee, shelat 2023).
-    #[serde(rename = "dkls23-secp256k1/1")]
-    Dkls23Secp256k1,
-    /// ECDSA on P-256, generated inside an HSM (PKCS#11) and not extractable.
-    #[serde(rename = "pkcs11-p256/1")]
-    Pkcs11P256,
-    /// Ed25519, generated inside an HSM (PKCS#11) and not extractable.
-    #[serde(rename = "pkcs11-ed25519/1")]
-    Pkcs11Ed25519,
-    /// RSA-2048 (PSS with SHA-256, RFC 8017 §8.1), generated inside an HSM (PKCS#11) and not
-    /// extractable.
-    #[serde(rename = "pkcs11-rsa2048/1")]
-    Pkcs11Rsa2048,
-    /// Ed25519, generated inside Vault's or OpenBao's transit engine and not exportable.
-    #[serde(rename = "vault-ed25519/1")]
-    VaultEd25519,
-    /// *m* of *n* keys in a witness script (BIP 141, 67): each cosigner has a key of its own.
-    #[serde(rename = "multisig-p2wsh/1")]
-    MultisigP2wsh,
-    /// *m* of *n* keys in a tapscript (BIP 342): each cosigner has a key of its own.
-    #[serde(rename = "multisig-p2tr/1")]
-    MultisigP2tr,
+named_enum! {
+    /// The way in which a key is generated and used. Its name ends with a version. The meaning of a name never changes,
+    /// because old entries of the log contain it.
+    pub enum Protocol {
+        /// FROST on secp256k1 with Taproot tweaks (RFC 9591, BIP 340/341). Any *t* of *n* shares sign,
+        /// and the whole key exists nowhere.
+        FrostSecp256k1Tr = "frost-secp256k1-tr/1",
+        /// FROST on edwards25519 (RFC 9591 §6.1): its signatures are plain Ed25519 ones (RFC 8032).
+        FrostEd25519 = "frost-ed25519/1",
+        /// ECDSA on secp256k1 by any *t* of *n* shares (Doerner, Kondi, Lee, shelat 2023).
+        Dkls23Secp256k1 = "dkls23-secp256k1/1",
+        /// ECDSA on secp256k1, generated inside an HSM (PKCS#11) and not extractable.
+        Pkcs11Secp256k1 = "pkcs11-secp256k1/1",
+        /// ECDSA on P-256, generated inside an HSM (PKCS#11) and not extractable.
+        Pkcs11P256 = "pkcs11-p256/1",
+        /// Ed25519, generated inside an HSM (PKCS#11) and not extractable.
+        Pkcs11Ed25519 = "pkcs11-ed25519/1",
+        /// RSA-2048 (PSS with SHA-256, RFC 8017 §8.1), generated inside an HSM (PKCS#11) and not
+        /// extractable.
+        Pkcs11Rsa2048 = "pkcs11-rsa2048/1",
+        /// Ed25519, generated inside Vault's or OpenBao's transit engine and not exportable.
+        VaultEd25519 = "vault-ed25519/1",
+        /// *m* of *n* keys in a witness script (BIP 141, 67): each cosigner has a key of its own.
+        MultisigP2wsh = "multisig-p2wsh/1",
+        /// *m* of *n* keys in a tapscript (BIP 342): each cosigner has a key of its own.
+        MultisigP2tr = "multisig-p2tr/1",
+    }
 }
 
 impl Protocol {
-    pub const ALL: [Self; 10] = [
-        Self::FrostSecp256k1Tr,
-        Self::FrostEd25519,
-        Self::Dkls23Secp256k1,
-        Self::Pkcs11Secp256k1,
-        Self::Pkcs11P256,
-        Self::Pkcs11Ed25519,
-        Self::Pkcs11Rsa2048,
-        Self::VaultEd25519,
-        Self::MultisigP2wsh,
-        Self::MultisigP2tr,
-    ];
-
-    /// The name in events, and in the statements that people sign.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::FrostSecp256k1Tr => "frost-secp256k1-tr/1",
-            Self::FrostEd25519 => "frost-ed25519/1",
-            Self::Dkls23Secp256k1 => "dkls23-secp256k1/1",
-            Self::Pkcs11Secp256k1 => "pkcs11-secp256k1/1",
-            Self::Pkcs11P256 => "pkcs11-p256/1",
-            Self::Pkcs11Ed25519 => "pkcs11-ed25519/1",
-            Self::Pkcs11Rsa2048 => "pkcs11-rsa2048/1",
-            Self::VaultEd25519 => "vault-ed25519/1",
-            Self::MultisigP2wsh => "multisig-p2wsh/1",
-            Self::MultisigP2tr => "multisig-p2tr/1",
-        }
-    }
-
     /// The usual protocol for a new wallet: the one whose keys are in shares and make such signatures.
     pub const fn in_shares(kind: crate::SignatureKind) -> Self {
         match kind {

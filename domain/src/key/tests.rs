@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::PersonId;
-use crate::scenario::given;
+use crate::tests::scenario::given;
 use uuid::Uuid;
 
 fn signer(n: u128) -> SignerId {

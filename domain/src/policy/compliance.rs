@@ -1,7 +1,7 @@
 //! What a policy says about compliance, besides its rules.
 
 use super::{Label, MAX_WAIT_S, check::invalid, tighten::looser};
-use crate::{Refusal, counterparties::is_country, subjects::Purpose};
+use crate::{Refusal, counterparties::is_country, subjects::Purpose, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -53,14 +53,14 @@ pub struct KeepYears {
     pub reserves: u8,
 }
 
-/// What follows from the answer of a screening service. The strictest is the last.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum ScreeningOutcome {
-    Clear,
-    /// Compliance officers decide.
-    People,
-    Refuse,
+named_enum! {
+    /// What follows from the answer of a screening service. The strictest is the last.
+    pub enum ScreeningOutcome {
+        Clear = "clear",
+        /// Compliance officers decide.
+        People = "people",
+        Refuse = "refuse",
+    }
 }
 
 /// Which clients can be paid out.
@@ -84,16 +84,6 @@ pub struct ListRules {
     pub max_age_s: u64,
     /// People compare a name with a listed one if the two are at least this alike, in per cent.
     pub names_at: u8,
-}
-
-impl ScreeningOutcome {
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Clear => "clear",
-            Self::People => "people",
-            Self::Refuse => "refuse",
-        }
-    }
 }
 
 impl ComplianceRules {

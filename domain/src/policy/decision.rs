@@ -21,8 +21,8 @@ pub struct RuleVerdict {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Valuation {
-    pub reference: Label,
-    /// The price of a whole unit of the asset, in minor units of the reference, such as cents.
+    pub currency: Label,
+    /// The price of a whole unit of the asset, in minor units of the currency, such as cents.
     pub minor_units: Amount,
     /// When the price source signed the price.
     pub at: Timestamp,

@@ -6,23 +6,18 @@ mod case;
 mod check;
 mod compliance;
 mod decision;
-#[cfg(test)]
-mod document;
 mod evaluate;
 mod label;
 mod lint;
 mod quantity;
 mod quorums;
-#[cfg(test)]
-#[expect(clippy::arithmetic_side_effects, reason = "tests: their numbers are small")]
-mod random;
 mod rule;
 mod rules;
 mod span;
+#[cfg(test)]
+mod tests;
 mod tighten;
 mod visits;
-#[cfg(test)]
-mod world;
 
 pub use case::{AllowlistDates, Case, Facts};
 pub use check::{MAX_PRICE_S, MAX_RULES, MAX_WAIT_S, MIN_EPOCH_S};
@@ -122,7 +117,7 @@ pub struct Upkeep {
 #[serde(deny_unknown_fields)]
 pub struct OwnNode {
     /// Its address on the Bitcoin chain, to which more funds for it are paid.
-    pub fills: Address,
+    pub funding: Address,
     /// The nodes to which it may open channels.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub peers: BTreeSet<Address>,
@@ -135,7 +130,7 @@ pub struct PriceSource {
     /// Ed25519 public key that signs prices.
     pub key: Bytes,
     /// Such as `usd`.
-    pub reference: Label,
+    pub currency: Label,
     /// Rules that need a newer price refuse the transfer.
     pub max_age_s: u64,
 }

@@ -60,7 +60,7 @@ impl VelocityLimit {
             return Err(unknown());
         }
         // Without a price source, `Policy::check` refuses every value.
-        let currency = policy.prices.as_ref().map(|source| &source.reference);
+        let currency = policy.prices.as_ref().map(|source| &source.currency);
         if let Some(currency) = currency.filter(|currency| currency.to_string() != unit) {
             return Err(QuantityError::Currency {
                 text: text.to_owned(),
@@ -79,7 +79,7 @@ impl VelocityLimit {
                 format!("{} {asset}", format_amount(units, places))
             }
             Self::Value { minor_units } => {
-                let currency = policy.prices.as_ref().map(|source| source.reference.to_string());
+                let currency = policy.prices.as_ref().map(|source| source.currency.to_string());
                 format!("{} {}", minor_units.with_decimals(CENTS), currency.unwrap_or_default())
             }
             Self::Count { transfers } => format!("{transfers} transfers"),
@@ -132,7 +132,7 @@ pub fn format_amount(amount: Amount, places: u8) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::world::{label, policy};
+    use crate::policy::tests::world::{label, policy};
 
     #[test]
     fn quantities_are_read_to_the_last_unit() {
@@ -150,7 +150,7 @@ mod tests {
     #[test]
     fn a_value_is_in_the_currency_of_the_prices() {
         let mut in_euros = policy([]);
-        in_euros.prices.as_mut().unwrap().reference = label("eur");
+        in_euros.prices.as_mut().unwrap().currency = label("eur");
         let value = VelocityLimit::read("10.50 eur", &in_euros).unwrap();
         assert_eq!(value.write(&in_euros), "10.50 eur");
         for wrong in ["10.50 usd", "20 transfer"] {

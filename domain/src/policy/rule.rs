@@ -74,16 +74,15 @@ impl Scope {
         *self == Self::default()
     }
 
-    /// Whether the rule applies to everything that this wallet holds of an asset, whoever is paid.
-    pub(super) fn covers_wallet(
+    /// Whether the sets about wallets, their tiers, networks and assets match.
+    pub(super) fn fits_wallet(
         &self,
         wallet: WalletId,
         network: Network,
         tier: Tier,
         asset: Asset,
     ) -> bool {
-        self.is_about_wallets()
-            && fits(&self.assets, &asset.without_item())
+        fits(&self.assets, &asset.without_item())
             && fits(&self.networks, &network)
             && fits(&self.wallets, &wallet)
             && fits(&self.wallet_tiers, &tier)

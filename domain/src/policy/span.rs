@@ -1,5 +1,6 @@
 //! Lengths of time in policy files, such as `1d 12h`.
 
+use crate::TextError;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -8,19 +9,13 @@ use std::fmt;
 #[serde(try_from = "String", into = "String")]
 pub struct Span(pub u64);
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error(
-    "`{0}` is not a length of time: write whole days, hours, minutes and seconds, such as `24h` or `1d 12h`"
-)]
-pub struct SpanError(String);
-
 /// From the longest to the shortest. Lengths of time must be written in this order.
 const UNITS: [(&str, u64); 4] = [("d", 86_400), ("h", 3_600), ("m", 60), ("s", 1)];
 
 impl TryFrom<String> for Span {
-    type Error = SpanError;
+    type Error = TextError;
 
-    fn try_from(text: String) -> Result<Self, SpanError> {
+    fn try_from(text: String) -> Result<Self, TextError> {
         let mut seconds = Some(0_u64);
         let mut units = UNITS.iter();
         for word in text.split(' ') {
@@ -31,7 +26,11 @@ impl TryFrom<String> for Span {
                 .and_then(|(count, length)| count.parse::<u64>().ok()?.checked_mul(*length));
             seconds = seconds.and_then(|sum| sum.checked_add(part?));
         }
-        seconds.map(Self).ok_or(SpanError(text))
+        seconds.map(Self).ok_or_else(|| {
+            TextError(format!(
+                "`{text}` is not a length of time: write whole days, hours, minutes and seconds, such as `24h` or `1d 12h`"
+            ))
+        })
     }
 }
 

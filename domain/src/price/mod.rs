@@ -12,32 +12,28 @@ use std::collections::BTreeMap;
 mod tests;
 
 events! {
-    PriceEvent {
-        /// The policy's price source said what an asset is worth.
-        Quoted = "price.quoted";
-    }
-}
+    PriceEvent:
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Quoted {
-    pub asset: Asset,
-    /// The currency that the policy names, such as `usd`.
-    pub reference: Label,
-    /// Minor units (cents) of the reference for one whole unit of the asset.
-    pub minor_units: Amount,
-    /// The price's date, by the source's clock.
-    pub at: Timestamp,
-    /// Ed25519 by the policy's price source, over [`crate::statement::price`].
-    pub signature: Bytes,
+    /// The policy's price source said what an asset is worth.
+    pub struct Quoted = "price.quoted" {
+        pub asset: Asset,
+        /// The currency that the policy names, such as `usd`.
+        pub currency: Label,
+        /// Minor units (cents) of the currency for one whole unit of the asset.
+        pub minor_units: Amount,
+        /// The price's date, by the source's clock.
+        pub at: Timestamp,
+        /// Ed25519 by the policy's price source, over [`crate::statement::price`].
+        pub signature: Bytes,
+    }
 }
 
 /// A price without its signature.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Quote {
     pub asset: Asset,
-    pub reference: Label,
-    /// Minor units (cents) of the reference for one whole unit of the asset.
+    pub currency: Label,
+    /// Minor units (cents) of the currency for one whole unit of the asset.
     pub minor_units: Amount,
     /// The price's date, by the source's clock.
     pub at: Timestamp,
@@ -46,12 +42,8 @@ pub struct Quote {
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Prices(BTreeMap<Asset, Quote>);
 
-/// Records a price. The caller has verified its signature.
-#[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Command(pub Quoted);
-
 impl Prices {
-    /// The newest price of an asset, whatever its age and reference.
+    /// The newest price of an asset, whatever its age and currency.
     pub fn of(&self, asset: Asset) -> Option<&Quote> {
         self.0.get(&asset)
     }
@@ -65,7 +57,7 @@ impl From<&Quoted> for Quote {
     fn from(quoted: &Quoted) -> Self {
         Self {
             asset: quoted.asset,
-            reference: quoted.reference.clone(),
+            currency: quoted.currency.clone(),
             minor_units: quoted.minor_units,
             at: quoted.at,
         }
@@ -80,13 +72,13 @@ impl FromIterator<Quote> for Prices {
 
 impl Aggregate for Prices {
     const KIND: &'static str = "prices";
-    type Command = Command;
+    /// Records a price. The caller has verified its signature.
+    type Command = Quoted;
     type Event = PriceEvent;
 
-    fn decide(&self, Command(quoted): Command) -> Result<Vec<PriceEvent>, Refusal> {
+    fn decide(&self, quoted: Quoted) -> Result<Vec<PriceEvent>, Refusal> {
         if quoted.minor_units.is_zero() {
-            let reason = "a price of nothing would let every limit pass";
-            return Err(Refusal::new(Rule::PriceInvalid, reason));
+            return Rule::PriceInvalid.refuse("a price of nothing would let every limit pass");
         }
         match self.of(quoted.asset) {
             // The server can record the same price again, which changes nothing.
@@ -96,7 +88,7 @@ impl Aggregate for Prices {
                     "the last price is from {}, and this one from {}: use a newer one",
                     last.at, quoted.at
                 );
-                Err(Refusal::new(Rule::PriceInvalid, reason))
+                Rule::PriceInvalid.refuse(reason)
             }
             Some(_) | None => Ok(vec![quoted.into()]),
         }

@@ -1,12 +1,12 @@
 //! Only newer prices replace the last one.
 
 use super::*;
-use crate::{Bytes, Network, scenario::given};
+use crate::{Bytes, Network, tests::scenario::given};
 
 fn quoted(minor_units: u128, seconds: u64) -> Quoted {
     Quoted {
         asset: Network::LITECOIN_REGTEST.native_asset(),
-        reference: Label::try_from("usd".to_owned()).unwrap(),
+        currency: Label::try_from("usd".to_owned()).unwrap(),
         minor_units: Amount::new(minor_units),
         at: Timestamp::default().plus_seconds(seconds),
         signature: Bytes(vec![7; 64]),
@@ -16,7 +16,7 @@ fn quoted(minor_units: u128, seconds: u64) -> Quoted {
 #[test]
 fn the_newest_price_counts() {
     let prices = given::<Prices>([quoted(9_000, 1).into()])
-        .when(Command(quoted(9_100, 2)))
+        .when(quoted(9_100, 2))
         .then([quoted(9_100, 2).into()]);
     let quote = quoted(9_100, 2);
     assert_eq!(prices.of(quote.asset), Some(&Quote::from(&quote)));
@@ -26,14 +26,14 @@ fn the_newest_price_counts() {
 #[test]
 fn an_older_price_is_refused_and_a_repeated_one_changes_nothing() {
     let with = || given::<Prices>([quoted(9_000, 5).into()]);
-    with().when(Command(quoted(9_000, 5))).then_nothing();
-    with().when(Command(quoted(9_500, 5))).then_refused(Rule::PriceInvalid);
-    with().when(Command(quoted(9_500, 4))).then_refused(Rule::PriceInvalid);
+    with().when(quoted(9_000, 5)).then_nothing();
+    with().when(quoted(9_500, 5)).then_refused(Rule::PriceInvalid);
+    with().when(quoted(9_500, 4)).then_refused(Rule::PriceInvalid);
 }
 
 #[test]
 fn a_price_of_zero_is_refused() {
-    given::<Prices>([]).when(Command(quoted(0, 1))).then_refused(Rule::PriceInvalid);
+    given::<Prices>([]).when(quoted(0, 1)).then_refused(Rule::PriceInvalid);
 }
 
 #[test]

@@ -5,17 +5,14 @@
 mod event;
 mod kinds;
 
-pub use event::{
-    Approved, Burnt, Cancelled, Declined, Expired, Fulfilled, Opened, ProposalEvent, QuorumReached,
-    Rejected, Vetoed,
-};
+pub use event::*;
 pub(crate) use kinds::ApprovedProposal;
 pub use kinds::*;
 
 use crate::{
     Aggregate, Corrupt, PersonId, Refusal, Rule, Timestamp,
     policy::Quorums,
-    statement::{Answer, Verified},
+    statement::{Answer, SignedAnswer, Verified},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -40,7 +37,7 @@ pub enum Closed {
     Cancelled,
     Fulfilled,
     /// Its approvals are void, because what they allowed has failed, or too few people can still approve it.
-    Burnt,
+    Voided,
     Vetoed,
 }
 
@@ -96,7 +93,7 @@ pub enum Command {
     },
     Fulfil,
     /// Voids the approvals of something that failed.
-    Burn {
+    Void {
         reason: String,
     },
 }
@@ -119,13 +116,22 @@ impl Proposal {
             Self::Closed(Closed::Expired) => "expired",
             Self::Closed(Closed::Cancelled) => "cancelled",
             Self::Closed(Closed::Fulfilled) => "fulfilled",
-            Self::Closed(Closed::Burnt) => "burnt",
+            Self::Closed(Closed::Voided) => "voided",
             Self::Closed(Closed::Vetoed) => "vetoed",
         }
     }
 
-    fn not_open<T>(&self) -> Result<T, Refusal> {
-        Err(Refusal::new(Rule::ProposalNotOpen, format!("the proposal is {}", self.name())))
+    /// Returns the answers to a proposal that is open or approved, and refuses any other.
+    pub(crate) fn answers_unless_closed(&self) -> Result<&Answers, Refusal> {
+        self.answers().map_or_else(|| self.not_open(), Ok)
+    }
+
+    pub(crate) fn not_open<T>(&self) -> Result<T, Refusal> {
+        if let Self::Unknown = self {
+            let reason = "there is no such proposal, or it was closed more than a week ago";
+            return Rule::ProposalNotOpen.refuse(reason);
+        }
+        Rule::ProposalNotOpen.refuse(format!("the proposal is {}", self.name()))
     }
 }
 
@@ -181,21 +187,19 @@ impl Answers {
     ) -> Result<(), Refusal> {
         if now >= self.opened.expires_at {
             let reason = format!("it expired at {}", self.opened.expires_at);
-            return Err(Refusal::new(Rule::ProposalExpiry, reason));
+            return Rule::ProposalExpiry.refuse(reason);
         }
         if approver == self.opened.maker {
-            let reason = "whoever made the proposal can't answer it";
-            return Err(Refusal::new(Rule::MakerChecker, reason));
+            return Rule::MakerChecker.refuse("whoever made the proposal can't answer it");
         }
         if !self.opened.quorums.people().contains(&approver) {
             let reason = format!("{approver} is not in the group that decides this");
-            return Err(Refusal::new(Rule::ApproverNotInGroup, reason));
+            return Rule::ApproverNotInGroup.refuse(reason);
         }
         let answered =
             self.approvals.contains_key(&approver) || self.declined.contains_key(&approver);
         if answered && !has_lapsed {
-            let reason = format!("{approver} has answered already");
-            return Err(Refusal::new(Rule::ApproverSpoke, reason));
+            return Rule::AlreadyAnswered.refuse(format!("{approver} has answered already"));
         }
         Ok(())
     }
@@ -206,53 +210,49 @@ impl Answers {
         approvers: &Approvers,
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
-        let approver = answer.approver();
+        let (SignedAnswer { answer, approver, key, evidence }, program) = answer.into_parts();
         self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
-        let decision = answer.answer();
-        let event = event_of(answer);
-        match decision {
+        let mut events = Vec::new();
+        match answer {
             Answer::Approve => {
-                let mut events = vec![event];
+                events.push(Approved { approver, key, evidence, program }.into());
                 let mut people = self.approved_by(approvers);
                 people.insert(approver);
                 if self.is_met_by(&people, approvers) {
                     events.push(QuorumReached { approvers: people }.into());
                 }
-                Ok(events)
             }
             Answer::Decline => {
-                let mut events = vec![event];
+                events.push(Declined { approver, key, evidence, program }.into());
                 if !self.can_be_approved_without(&[approver].into(), approvers) {
                     events.push(Rejected {}.into());
                 }
-                Ok(events)
             }
         }
+        Ok(events)
     }
 }
 
-fn event_of(answer: Verified) -> ProposalEvent {
-    let approver = answer.approver();
-    let decision = answer.answer();
-    let program = answer.is_program();
-    let (approval_key, evidence) = answer.evidence();
-    let key = approval_key.public().clone();
-    match decision {
-        Answer::Approve => Approved { approver, key, evidence, program }.into(),
-        Answer::Decline => Declined { approver, key, evidence, program }.into(),
+/// Checks that a proposal expires in the future, and within its longest lifetime.
+pub(crate) fn check_expiry(
+    expires_at: Timestamp,
+    now: Timestamp,
+    lifetime_s: u64,
+) -> Result<(), Refusal> {
+    let latest = now.plus_seconds(lifetime_s);
+    if expires_at > now && expires_at <= latest {
+        return Ok(());
     }
+    let reason = format!("it must expire after {now}, and at {latest} at the latest");
+    Rule::ProposalExpiry.refuse(reason)
 }
 
 fn open(opened: Opened, now: Timestamp, lifetime_s: u64) -> Result<Vec<ProposalEvent>, Refusal> {
     opened.quorums.check()?;
-    let latest = now.plus_seconds(lifetime_s);
-    if opened.expires_at <= now || opened.expires_at > latest {
-        let reason = format!("it must expire after {now}, and at {latest} at the latest");
-        return Err(Refusal::new(Rule::ProposalExpiry, reason));
-    }
+    check_expiry(opened.expires_at, now, lifetime_s)?;
     if !opened.quorums.still_possible_without(&[opened.maker].into()) {
         let reason = "without its maker the group can't reach the quorum: somebody else must ask";
-        return Err(Refusal::new(Rule::MakerChecker, reason));
+        return Rule::MakerChecker.refuse(reason);
     }
     Ok(vec![opened.into()])
 }
@@ -268,24 +268,24 @@ impl Aggregate for Proposal {
                 open(opened, now, lifetime_s)
             }
             (_, Command::Open { .. }) => {
-                Err(Refusal::new(Rule::IdTaken, "there is a proposal with this id already"))
+                Rule::IdTaken.refuse("there is a proposal with this id already")
             }
             (Self::Open(answers), Command::Answer { answer, approvers, now }) => {
                 answers.answer(answer, &approvers, now)
             }
             (Self::Open(answers), Command::Cancel { person }) if person != answers.opened.maker => {
-                Err(Refusal::new(Rule::NotTheMaker, "only its maker can cancel a proposal"))
+                Rule::NotTheMaker.refuse("only its maker can cancel a proposal")
             }
             (Self::Open(_), Command::Cancel { .. }) => Ok(vec![Cancelled {}.into()]),
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { is_void: true, .. }) => {
                 let reason = "too few of the people who were asked can approve it now: ask again";
-                Ok(vec![Burnt { reason: reason.to_owned() }.into()])
+                Ok(vec![Voided { reason: reason.to_owned() }.into()])
             }
             (Self::Open(answers), Command::Expire { now, .. })
                 if now < answers.opened.expires_at =>
             {
                 let reason = format!("it is open until {}", answers.opened.expires_at);
-                Err(Refusal::new(Rule::ProposalExpiry, reason))
+                Rule::ProposalExpiry.refuse(reason)
             }
             // Approved proposals expire too, later than `expires_at` by their delay. Signers refuse them from then on.
             (Self::QuorumReached(answers), Command::Expire { now, .. })
@@ -293,7 +293,7 @@ impl Aggregate for Proposal {
             {
                 let reason =
                     format!("its approval counts until {}", answers.opened.approval_ends_at());
-                Err(Refusal::new(Rule::ProposalExpiry, reason))
+                Rule::ProposalExpiry.refuse(reason)
             }
             (Self::Open(_) | Self::QuorumReached(_), Command::Expire { .. }) => {
                 Ok(vec![Expired {}.into()])
@@ -302,8 +302,8 @@ impl Aggregate for Proposal {
                 Ok(vec![Vetoed { person }.into()])
             }
             (Self::QuorumReached(_), Command::Fulfil) => Ok(vec![Fulfilled {}.into()]),
-            (Self::Open(_) | Self::QuorumReached(_), Command::Burn { reason }) => {
-                Ok(vec![Burnt { reason }.into()])
+            (Self::Open(_) | Self::QuorumReached(_), Command::Void { reason }) => {
+                Ok(vec![Voided { reason }.into()])
             }
             (state, _) => state.not_open(),
         }
@@ -337,7 +337,7 @@ impl Aggregate for Proposal {
             }
             (Self::QuorumReached(_), E::Vetoed(_)) => Self::Closed(Closed::Vetoed),
             (Self::QuorumReached(_), E::Fulfilled(_)) => Self::Closed(Closed::Fulfilled),
-            (Self::Open(_) | Self::QuorumReached(_), E::Burnt(_)) => Self::Closed(Closed::Burnt),
+            (Self::Open(_) | Self::QuorumReached(_), E::Voided(_)) => Self::Closed(Closed::Voided),
             (_, event) => {
                 return Err(Corrupt { aggregate: Self::KIND, state: name, event: event.kind() });
             }

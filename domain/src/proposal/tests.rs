@@ -7,8 +7,8 @@ use crate::{
     charter::{CharterInForce, Governance, Person, Role, Witnessing},
     key::{CeremonyPlan, Protocol},
     policy::{Policy, Quorum, Quorums},
-    scenario::given,
     statement::{self, ProposalContext, SignedAnswer},
+    tests::scenario::given,
 };
 use ed25519_dalek::{Signer as _, SigningKey};
 use uuid::Uuid;
@@ -62,6 +62,7 @@ fn signed(opened: &Opened, n: u128, answer: Answer) -> Verified {
         program: false,
     };
     let in_force = CharterInForce {
+        edition: 1,
         log: LogId(Uuid::from_u128(7)),
         log_key: Bytes::default(),
         log_key_ml_dsa_44: Bytes::default(),
@@ -127,13 +128,13 @@ fn expire(seconds: u64) -> Command {
 }
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {
-    let (key, evidence) = signed(opened, n, Answer::Approve).evidence();
-    Approved { approver: person(n), key: key.public().clone(), evidence, program: false }.into()
+    let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Approve).into_parts();
+    Approved { approver: person(n), key, evidence, program: false }.into()
 }
 
 fn declined(opened: &Opened, n: u128) -> ProposalEvent {
-    let (key, evidence) = signed(opened, n, Answer::Decline).evidence();
-    Declined { approver: person(n), key: key.public().clone(), evidence, program: false }.into()
+    let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Decline).into_parts();
+    Declined { approver: person(n), key, evidence, program: false }.into()
 }
 
 fn reached(who: &[u128]) -> ProposalEvent {
@@ -172,7 +173,7 @@ fn the_approval_that_completes_the_quorum_reaches_it() {
         .then([approved(&question, 3), reached(&[2, 3])]);
     given::<Proposal>(history)
         .when(answer(&question, 2, Answer::Approve))
-        .then_refused(Rule::ApproverSpoke);
+        .then_refused(Rule::AlreadyAnswered);
 }
 
 #[test]
@@ -187,7 +188,7 @@ fn a_proposal_is_rejected_once_too_few_can_approve_it() {
         .then([declined(&question, 3), Rejected {}.into()]);
     given::<Proposal>(history)
         .when(answer(&question, 2, Answer::Approve))
-        .then_refused(Rule::ApproverSpoke);
+        .then_refused(Rule::AlreadyAnswered);
 }
 
 #[test]
@@ -220,7 +221,7 @@ fn a_closed_proposal_stays_closed() {
             Command::Cancel { person: MAKER },
             expire(200),
             Command::Fulfil,
-            Command::Burn { reason: String::new() },
+            Command::Void { reason: String::new() },
         ];
         for command in commands {
             given::<Proposal>(over.clone()).when(command).then_refused(Rule::ProposalNotOpen);
@@ -257,9 +258,9 @@ fn approvals_are_used_up_or_voided_only_once() {
     let history = [question.clone().into(), reached(&[2, 3])];
     given::<Proposal>(history.clone()).when(Command::Fulfil).then([Fulfilled {}.into()]);
     let reason = "failed".to_owned();
-    let burnt = given::<Proposal>(history)
-        .when(Command::Burn { reason: reason.clone() })
-        .then([Burnt { reason }.into()]);
-    assert_eq!(burnt.decide(Command::Fulfil).map_err(|r| r.rule), Err(Rule::ProposalNotOpen));
+    let voided = given::<Proposal>(history)
+        .when(Command::Void { reason: reason.clone() })
+        .then([Voided { reason }.into()]);
+    assert_eq!(voided.decide(Command::Fulfil).map_err(|r| r.rule), Err(Rule::ProposalNotOpen));
     given::<Proposal>([question.into()]).when(Command::Fulfil).then_refused(Rule::ProposalNotOpen);
 }

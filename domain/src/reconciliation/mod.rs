@@ -10,7 +10,7 @@ use crate::{
     deposit::{BlockRef, check_name},
     event::events,
     freeze::check_reason,
-    observation::{ChainFact, Observations, Observed},
+    observation::{ChainFact, Observations, ObservedBy},
     policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -20,14 +20,36 @@ use std::collections::{BTreeMap, BTreeSet};
 mod tests;
 
 events! {
-    ReconciliationEvent {
-        DifferenceFound = "reconciliation.difference-found";
-        /// A person explained it.
-        DifferenceResolved = "reconciliation.difference-resolved";
-        /// A quorum credited a client with what a chain has and the log lacks. The deposit follows.
-        DifferenceCredited = "reconciliation.difference-credited";
-        /// An observer's own nodes show the same as the log, or compliance officers have seen that.
-        Observed = "reconciliation.observed";
+    ReconciliationEvent:
+
+    pub struct DifferenceFound = "reconciliation.difference-found" {
+        pub difference: DifferenceId,
+        pub kind: DifferenceKind,
+        /// The person who must explain it.
+        pub owner: PersonId,
+    }
+
+    /// A person explained it.
+    pub struct DifferenceResolved = "reconciliation.difference-resolved" {
+        pub difference: DifferenceId,
+        pub person: PersonId,
+        /// What they found. Never personal data, because the log can't forget.
+        pub reason: String,
+    }
+
+    /// A quorum credited a client with what a chain has and the log lacks. The deposit follows.
+    pub struct DifferenceCredited = "reconciliation.difference-credited" {
+        pub difference: DifferenceId,
+        pub proposal: ProposalId,
+        /// The difference or a part of it. The next comparison finds the rest.
+        pub amount: Amount,
+    }
+
+    /// An observer's own nodes show the same as the log, or compliance officers have seen that.
+    pub struct Observed = "reconciliation.observed" {
+        pub author: ObservedBy,
+        /// Only the facts that something waited for.
+        pub facts: BTreeSet<ChainFact>,
     }
 }
 
@@ -52,33 +74,6 @@ pub enum DifferenceKind {
     ReadModel { counter: Label, ledger: Amount, model: Amount },
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DifferenceFound {
-    pub difference: DifferenceId,
-    pub what: DifferenceKind,
-    /// The person who must explain it.
-    pub owner: PersonId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DifferenceResolved {
-    pub difference: DifferenceId,
-    pub person: PersonId,
-    /// What they found. Never personal data, because the log can't forget.
-    pub reason: String,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct DifferenceCredited {
-    pub difference: DifferenceId,
-    pub proposal: ProposalId,
-    /// The difference or a part of it. The next comparison finds the rest.
-    pub amount: Amount,
-}
-
 /// The open differences, the gaps that people have explained, and what observers agree about.
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reconciliation {
@@ -97,7 +92,7 @@ pub struct Reconciliation {
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Difference {
-    pub what: DifferenceKind,
+    pub kind: DifferenceKind,
     pub owner: PersonId,
     pub at: Timestamp,
 }
@@ -169,9 +164,9 @@ impl Reconciliation {
 
     /// Whether the difference must be recorded: no open one is about the same, and the last explanation
     /// doesn't cover it.
-    pub fn is_news(&self, what: &DifferenceKind) -> bool {
-        let about = what.about();
-        let gap = what.gap();
+    pub fn is_news(&self, kind: &DifferenceKind) -> bool {
+        let about = kind.about();
+        let gap = kind.gap();
         let is_open = self.about.contains(&about);
         let explained = self.explained.get(&about.to_string());
         gap != Gap::None
@@ -185,7 +180,7 @@ impl Reconciliation {
         let about = About::Balance(wallet, asset);
         // `self.about` nearly always lacks it, and then no difference is searched.
         let is_less = |open: &Difference| {
-            open.what.about() == about && matches!(open.what.gap(), Gap::Less(_))
+            open.kind.about() == about && matches!(open.kind.gap(), Gap::Less(_))
         };
         self.about.contains(&about) && self.open.values().any(is_less)
     }
@@ -202,10 +197,10 @@ impl Reconciliation {
     /// chain had more than the log.
     pub fn must_wait_for_decision(&self, wallet: WalletId, asset: Asset, height: u64) -> bool {
         let about = About::Balance(wallet, asset);
-        let is_more = |open: &Difference| match &open.what {
+        let is_more = |open: &Difference| match &open.kind {
             DifferenceKind::Balance { block, .. } => {
-                open.what.about() == about
-                    && matches!(open.what.gap(), Gap::More(_))
+                open.kind.about() == about
+                    && matches!(open.kind.gap(), Gap::More(_))
                     && height <= block.height
             }
             DifferenceKind::ReadModel { .. } => false,
@@ -216,9 +211,9 @@ impl Reconciliation {
     /// Returns an open difference by which a wallet's chain has at least `amount` that the log
     /// lacks.
     pub fn surplus(&self, id: DifferenceId, amount: Amount) -> Result<&DifferenceKind, Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::DifferenceState, reason));
-        let Some(Difference { what, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
-        let (DifferenceKind::Balance { .. }, Gap::More(more)) = (what, what.gap()) else {
+        let refuse = |reason: String| Rule::DifferenceState.refuse(reason);
+        let Some(Difference { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
+        let (DifferenceKind::Balance { .. }, Gap::More(more)) = (kind, kind.gap()) else {
             return refuse(
                 "no chain has more than the log, so there is nothing to credit".to_owned(),
             );
@@ -226,13 +221,13 @@ impl Reconciliation {
         if amount.is_zero() || amount > more {
             return refuse(format!("the difference is {more}: credit at least 1 and at most that"));
         }
-        Ok(what)
+        Ok(kind)
     }
 
     /// Returns `None` if no such difference is open, because then the log is damaged.
     fn close(&mut self, id: DifferenceId) -> Option<Difference> {
         let closed = self.open.remove(&id)?;
-        self.about.remove(&closed.what.about());
+        self.about.remove(&closed.kind.about());
         self.resolved.insert(id);
         self.observations.forget(ChainFact::Difference(id));
         Some(closed)
@@ -255,20 +250,20 @@ impl Aggregate for Reconciliation {
                     || self.resolved.contains(&new.difference)
                 {
                     let reason = "there is or was a difference with this id already";
-                    return Err(Refusal::new(Rule::IdTaken, reason));
+                    return Rule::IdTaken.refuse(reason);
                 }
-                if let DifferenceKind::Balance { block, .. } = &new.what {
+                if let DifferenceKind::Balance { block, .. } = &new.kind {
                     check_name(&block.hash)?;
                 }
                 // The server compares the records again and again, and records each difference once.
-                if self.is_news(&new.what) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
+                if self.is_news(&new.kind) { Ok(vec![new.into()]) } else { Ok(Vec::new()) }
             }
             Command::Resolve(resolved) => {
                 check_reason(&resolved.reason)?;
                 if self.open.contains_key(&resolved.difference) {
                     return Ok(vec![resolved.into()]);
                 }
-                Err(Refusal::new(Rule::DifferenceState, not_open(resolved.difference)))
+                Rule::DifferenceState.refuse(not_open(resolved.difference))
             }
             Command::Credit(credited) => {
                 self.surplus(credited.difference, credited.amount)?;
@@ -281,27 +276,27 @@ impl Aggregate for Reconciliation {
         let corrupt = |state| Err(Corrupt { aggregate: Self::KIND, state, event: event.kind() });
         match event {
             ReconciliationEvent::DifferenceFound(new) => {
-                let DifferenceFound { difference, what, owner } = new;
-                let open = Difference { what: what.clone(), owner: *owner, at: time };
+                let DifferenceFound { difference, kind, owner } = new;
+                let open = Difference { kind: kind.clone(), owner: *owner, at: time };
                 if self.open.insert(*difference, open).is_some() {
                     return corrupt("open already");
                 }
-                self.about.insert(what.about());
+                self.about.insert(kind.about());
             }
             ReconciliationEvent::DifferenceResolved(resolved) => {
-                let Some(Difference { what, .. }) = self.close(resolved.difference) else {
+                let Some(Difference { kind, .. }) = self.close(resolved.difference) else {
                     return corrupt("not open");
                 };
-                let explained = (resolved.difference, what.gap());
-                self.explained.insert(what.about().to_string(), explained);
+                let explained = (resolved.difference, kind.gap());
+                self.explained.insert(kind.about().to_string(), explained);
             }
             ReconciliationEvent::Observed(observed) => self.observations.add(observed, time),
             // This explains no other difference, because the same amount can arrive again.
             ReconciliationEvent::DifferenceCredited(credited) => {
-                let Some(Difference { what, .. }) = self.close(credited.difference) else {
+                let Some(Difference { kind, .. }) = self.close(credited.difference) else {
                     return corrupt("not open");
                 };
-                if let DifferenceKind::Balance { wallet, asset, block, .. } = what {
+                if let DifferenceKind::Balance { wallet, asset, block, .. } = kind {
                     let highest =
                         self.credited.entry(wallet).or_default().entry(asset).or_default();
                     *highest = (*highest).max(block.height);

@@ -1,7 +1,7 @@
 //! Tests which differences are recorded.
 
 use super::*;
-use crate::scenario::given;
+use crate::tests::scenario::given;
 use uuid::Uuid;
 
 const OWNER: PersonId = PersonId(Uuid::from_u128(0x0f));
@@ -14,7 +14,7 @@ fn found(n: u128, ledger: u128, chain: u128) -> DifferenceFound {
     let block = BlockRef { height: 7, hash: "07".repeat(32) };
     DifferenceFound {
         difference: DifferenceId(Uuid::from_u128(n)),
-        what: DifferenceKind::Balance {
+        kind: DifferenceKind::Balance {
             wallet: WALLET,
             asset: ETH,
             ledger,

@@ -37,7 +37,7 @@ impl Sum {
 
     /// Returns the highest amount if the sum is above it.
     pub(super) const fn amount(self) -> Amount {
-        if self.overflows == 0 { self.units } else { Amount::new(u128::MAX) }
+        if self.overflows == 0 { self.units } else { Amount::MAX }
     }
 }
 
@@ -112,15 +112,10 @@ impl Claims {
 fn sums_by_client(claims: &[(Asset, ClientId, Amount)]) -> Result<Vec<(Uuid, u128)>, TreeError> {
     let mut sums: Vec<(Uuid, u128)> = Vec::with_capacity(claims.len());
     for (_, client, amount) in claims {
-        let (is_same_client, before) = match sums.last() {
-            Some((last, before)) if *last == client.0 => (true, *before),
-            Some(_) | None => (false, 0),
-        };
-        let sum = before.checked_add(amount.units()).ok_or(TreeError::Overflow)?;
-        if is_same_client {
-            sums.pop();
+        match sums.last_mut().filter(|(last, _)| *last == client.0) {
+            Some((_, sum)) => *sum = sum.checked_add(amount.units()).ok_or(TreeError::Overflow)?,
+            None => sums.push((client.0, amount.units())),
         }
-        sums.push((client.0, sum));
     }
     Ok(sums)
 }
@@ -132,7 +127,7 @@ mod tests {
     #[test]
     fn a_total_above_the_highest_amount_never_looks_lower() {
         let nothing = Amount::ZERO;
-        let highest = Amount::new(u128::MAX);
+        let highest = Amount::MAX;
         let mut sum = Sum::default();
         for _ in 0..3 {
             sum.replace(nothing, highest);

@@ -10,10 +10,7 @@ mod event;
 mod history;
 
 pub use claims::Claims;
-pub use event::{
-    Aborted, Committed, Counted, Hidden, OnChain, Opened, Proven, Remark, Remarked, ReservesEvent,
-    Sealed, Total, Tree,
-};
+pub use event::*;
 pub use history::EpochClaims;
 
 use crate::{
@@ -118,7 +115,7 @@ pub enum Command {
 const MAX_SIGNATURE_BYTES: usize = 2_000;
 
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::ReservesState, reason))
+    Rule::ReservesState.refuse(reason)
 }
 
 impl Reserves {
@@ -238,7 +235,7 @@ impl HeldAsset {
     /// Returns what counts if the wallet's key has signed. What the chain has beyond the log
     /// belongs to nobody, so it doesn't count.
     pub fn held(&self) -> Amount {
-        self.ledger.checked_sub(self.missing).unwrap_or(Amount::ZERO)
+        self.ledger.saturating_sub(self.missing)
     }
 }
 

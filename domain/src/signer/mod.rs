@@ -2,10 +2,14 @@
 //! it is offline, what it runs, and whether people trust it. Other signers depend only on the last two.
 
 use crate::{
-    Aggregate, Bytes, Corrupt, PersonId, ProposalId, Refusal, Rule, Timestamp, event::events,
-    freeze::check_reason, policy::Label,
+    Aggregate, Bytes, Corrupt, Head, PersonId, ProposalId, Refusal, Rule, SignerId, Timestamp,
+    event::events,
+    freeze::check_reason,
+    policy::Label,
+    protocol::{Order, Reply},
 };
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
 mod program;
 #[cfg(test)]
@@ -13,61 +17,63 @@ mod tests;
 mod visit;
 
 pub use program::{MAX_REPORT_AGE_S, ProgramReport, Running};
-pub use visit::{CUSTODIANS, Visited};
+pub use visit::CUSTODIANS;
 
 events! {
-    SignerEvent {
-        /// The charter names the signer.
-        Enrolled = "signer.enrolled";
-        /// The server reached the signer, which has this log and says what it runs.
-        Reached = "signer.reached";
-        /// The server could not reach the signer.
-        Lost = "signer.lost";
-        /// An officer quarantined the signer, so no other signer works with it.
-        Quarantined = "signer.quarantined";
-        /// A quorum trusts the signer again.
-        Released = "signer.released";
-        /// Custodians brought the answers of an offline signer.
-        Visited = "signer.visited";
+    SignerEvent:
+
+    /// The charter names the signer.
+    pub struct Enrolled = "signer.enrolled" {
+        /// What its card says that it runs.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub running: Option<Running>,
+        /// Ed25519.
+        pub identity_key: Bytes,
+        /// It has no network, so custodians carry the log to it.
+        pub offline: bool,
     }
-}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Enrolled {
-    /// What its card says that it runs.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub running: Option<Running>,
-    /// Ed25519.
-    pub identity_key: Bytes,
-    /// It has no network, so custodians carry the log to it.
-    pub offline: bool,
-}
+    /// The server reached the signer, which has this log and says what it runs.
+    pub struct Reached = "signer.reached" {
+        pub report: ProgramReport,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Reached {
-    pub report: ProgramReport,
-}
+    /// The server could not reach the signer.
+    pub struct Lost = "signer.lost" {
+        pub reason: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lost {
-    pub reason: String,
-}
+    /// An officer quarantined the signer, so no other signer works with it.
+    pub struct Quarantined = "signer.quarantined" {
+        pub person: PersonId,
+        /// No personal data, because the log is never erased.
+        pub reason: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Quarantined {
-    pub person: PersonId,
-    /// No personal data, because the log is never erased.
-    pub reason: String,
-}
+    /// A quorum trusts the signer again.
+    pub struct Released = "signer.released" {
+        pub proposal: ProposalId,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Released {
-    pub proposal: ProposalId,
+    /// Custodians brought the answers of an offline signer.
+    pub struct Visited = "signer.visited" {
+        pub signer: SignerId,
+        /// The visit's number, counted from 1. If a visit's answers got lost, its number is missing.
+        pub number: u32,
+        /// The last entry that the signer had verified.
+        pub head: Head,
+        /// By the signer's clock, which the custodians confirmed.
+        pub at: Timestamp,
+        pub custodians: BTreeSet<PersonId>,
+        /// The number on the sealed bag with the signer's seed words, as the custodians read it.
+        pub seal: Label,
+        /// What the signer ran at this visit.
+        pub running: Running,
+        /// What the signer did by itself, as if the server had ordered it.
+        pub answers: Vec<(Order, Reply)>,
+        /// Ed25519 of the signer's identity key over [`crate::statement::visit`].
+        pub signature: Bytes,
+    }
 }
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -145,7 +151,7 @@ impl Signer {
         if let Some(newest) = self.reported_at.filter(|newest| !is_same && report.at <= *newest) {
             let at = report.at;
             let reason = format!("the report is of {at}, but the log has one of {newest} already");
-            return Err(Refusal::new(Rule::ReportTime, reason));
+            return Rule::ReportTime.refuse(reason);
         }
         Ok(vec![Reached { report }.into()])
     }
@@ -159,7 +165,7 @@ impl Signer {
                     "the answers are of visit {}, but those of visit {} are recorded already",
                     visited.number, last.number
                 );
-                Err(Refusal::new(Rule::VisitInvalid, reason))
+                Rule::VisitInvalid.refuse(reason)
             }
             Some(_) | None => Ok(vec![visited.into()]),
         }
@@ -175,23 +181,19 @@ impl Aggregate for Signer {
         match (self.reach, command) {
             (Reach::Unknown, Command::Enrol(enrolled)) => Ok(vec![enrolled.into()]),
             (Reach::Unknown, _) | (_, Command::Enrol(_)) => {
-                Err(Refusal::new(Rule::SignerState, format!("the signer is {}", self.name())))
+                Rule::SignerState.refuse(format!("the signer is {}", self.name()))
             }
             (_, Command::Quarantine(quarantined)) => {
                 check_reason(&quarantined.reason)?;
                 match self.quarantine {
                     None => Ok(vec![quarantined.into()]),
-                    Some(_) => {
-                        Err(Refusal::new(Rule::SignerState, "the signer is already quarantined"))
-                    }
+                    Some(_) => Rule::SignerState.refuse("the signer is already quarantined"),
                 }
             }
             (_, Command::Release(released)) if self.quarantine.is_some() => {
                 Ok(vec![released.into()])
             }
-            (_, Command::Release(_)) => {
-                Err(Refusal::new(Rule::SignerState, "the signer is not quarantined"))
-            }
+            (_, Command::Release(_)) => Rule::SignerState.refuse("the signer is not quarantined"),
             (_, Command::Visit(visited)) => self.record_visit(visited),
             (_, Command::Reach(report)) => self.record_report(report),
             (Reach::Enrolled | Reach::Active, Command::Lose { reason }) => {

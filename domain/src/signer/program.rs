@@ -45,12 +45,12 @@ impl ProgramReport {
                 "the signer dated its report {at}, but the log's time is {now}: they must be less \
                  than {MAX_REPORT_AGE_S} seconds apart"
             );
-            return Err(Refusal::new(Rule::ReportTime, reason));
+            return Rule::ReportTime.refuse(reason);
         }
         let proof_bytes = self.enclave.as_ref().map_or(0, |proof| proof.as_slice().len());
         if proof_bytes > MAX_ENCLAVE_PROOF_BYTES {
             let reason = format!("an enclave's proof has at most {MAX_ENCLAVE_PROOF_BYTES} bytes");
-            return Err(Refusal::new(Rule::ReportInvalid, reason));
+            return Rule::ReportInvalid.refuse(reason);
         }
         Ok(())
     }

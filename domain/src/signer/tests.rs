@@ -1,7 +1,7 @@
 //! Tests what the server can report about a signer.
 
 use super::*;
-use crate::{Bytes, Digest, scenario::given};
+use crate::{Bytes, Digest, tests::scenario::given};
 
 fn enrolled() -> Enrolled {
     Enrolled { running: None, identity_key: Bytes(vec![1; 32]), offline: false }

@@ -105,9 +105,6 @@ pub(crate) fn cosignatures(charter: &CharterInForce) -> String {
 
 /// Such as `2 of treasury and 1 of compliance`.
 fn requirements(list: &[Requirement]) -> String {
-    let parts: Vec<_> = list
-        .iter()
-        .map(|requirement| format!("{} of {}", requirement.approvals, requirement.group))
-        .collect();
+    let parts: Vec<_> = list.iter().map(ToString::to_string).collect();
     if parts.is_empty() { "nobody".to_owned() } else { parts.join(" and ") }
 }

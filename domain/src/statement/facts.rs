@@ -5,12 +5,10 @@ use crate::{
     charter::Signed,
     clearance::{About, Answered, Author, Proof},
     clients::{self, ClientStatus, ClientStatusSet},
-    deposit::Deposit,
     lists::ListRead,
     observation::ChainFact,
     price::Quote,
-    subjects::{Command, Erased, ErasureDeferred, KeyDestroyed, Sealed},
-    transfer::Transfer,
+    subjects::{BackupKeyDestroyed, Command, Erased, ErasureDeferred, JournalSealed},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -21,10 +19,10 @@ use uuid::Uuid;
 /// What the policy's price source signs with its Ed25519 key. It names no log, because one source
 /// serves many institutions.
 pub fn price(quote: &Quote) -> String {
-    let Quote { asset, reference, minor_units, at } = quote;
+    let Quote { asset, currency, minor_units, at } = quote;
     format!(
         "Strongroom price, version 1\n\nOne whole unit of:  {asset}\nIs worth:           \
-         {minor_units} minor units of {reference}\nAt:                 {at}\n"
+         {minor_units} minor units of {currency}\nAt:                 {at}\n"
     )
 }
 
@@ -55,7 +53,9 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
     }
     match proof {
         Some(Proof::Message { at, nonce, signature }) => {
-            let _ = writeln!(text, "Proof:         message {nonce} of {at}, signed {signature:?}");
+            let signature = super::escaped(signature);
+            let _ =
+                writeln!(text, "Proof:         message {nonce} of {at}, signed \"{signature}\"");
         }
         Some(Proof::Payment { at, deposit }) => {
             let _ = writeln!(text, "Proof:         test payment {deposit} of {at}");
@@ -73,12 +73,13 @@ pub fn clearance(state: &State, log: LogId, answered: &Answered) -> String {
 /// harmless payment in a log of its own, and use the answer for another one with the same id.
 fn payment(state: &State, about: &About) -> String {
     let client = |account: &AccountId| {
-        let claim = state.accounts.get(account).and_then(|account| account.claim().ok());
-        claim.map_or_else(|| "unknown".to_owned(), |claim| claim.client.to_string())
+        state
+            .claim(*account)
+            .map_or_else(|_| "unknown".to_owned(), |claim| claim.client.to_string())
     };
     match about {
         About::Transfer(id) => {
-            let request = state.transfers.get(id).and_then(Transfer::request);
+            let request = state.transfer(*id).request();
             let Some(intent) = request.map(|request| &request.intent) else { return String::new() };
             format!(
                 "Pays:          {} units of {}\nTo:            {}\nFor client:    {}\n",
@@ -89,8 +90,7 @@ fn payment(state: &State, about: &About) -> String {
             )
         }
         About::Deposit(id) => {
-            let seen = state.deposits.get(id).and_then(Deposit::seen);
-            let Some(seen) = seen else { return String::new() };
+            let Some(seen) = state.deposit(*id).seen() else { return String::new() };
             let senders =
                 seen.senders.as_ref().map_or_else(|| "unknown".to_owned(), count_and_hash);
             format!(
@@ -157,9 +157,9 @@ pub fn list_read(log: LogId, read: &ListRead) -> String {
 }
 
 /// What the compliance server signs with its machine's key when it admits a client by itself.
-pub fn standing(log: LogId, set: &ClientStatusSet) -> String {
-    let ClientStatusSet { client, standing, record, author } = set;
-    let standing = match standing {
+pub fn client_status(log: LogId, set: &ClientStatusSet) -> String {
+    let ClientStatusSet { client, status, record, author } = set;
+    let status = match status {
         ClientStatus::Active { class, review_by } => {
             format!("Class:         {class}\nReview by:     {review_by}\n")
         }
@@ -173,7 +173,7 @@ pub fn standing(log: LogId, set: &ClientStatusSet) -> String {
         clients::Author::Officers { .. } | clients::Author::Officer(_) => String::new(),
     };
     format!(
-        "Strongroom client, version 1\n\nClient:        {client}\n{standing}{record}{signed_by}\
+        "Strongroom client, version 1\n\nClient:        {client}\n{status}{record}{signed_by}\
          Log:           {log}\n"
     )
 }
@@ -195,10 +195,10 @@ pub fn personal_data(log: LogId, done: &Command) -> String {
             let until = until.map_or_else(|| "open".to_owned(), |at| at.to_string());
             format!("Not erased:    {subject}\nUntil:         {until}\nLaw:           {law}\n")
         }
-        Command::DestroyKey(KeyDestroyed { oldest_backup, signed: _ }) => {
+        Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: _ }) => {
             format!("Destroyed:     keys of backups before {oldest_backup}\n")
         }
-        Command::Seal(Sealed { until, root, signed: _ }) => {
+        Command::Seal(JournalSealed { until, root, signed: _ }) => {
             format!("Journal until: {until}\nRoot:          {root}\n")
         }
     };

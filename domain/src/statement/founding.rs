@@ -13,9 +13,10 @@ use std::fmt::Write as _;
 pub fn founding(charter: &CharterText) -> String {
     let mut text = format!(
         "Strongroom founding statement, version 1\n\n\
-         I agree to found the log {} ({}) with keys\n  ed25519 {}\n  ml-dsa-44 SHA-256 {}\n\n",
+         I agree to found the log {} ({}) under the rules of edition {}, with keys\n  ed25519 {}\n  ml-dsa-44 SHA-256 {}\n\n",
         charter.log,
         charter.name,
+        charter.edition,
         charter.log_key,
         Digest::of(charter.log_key_ml_dsa_44.as_slice())
     );

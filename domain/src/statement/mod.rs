@@ -11,7 +11,7 @@ mod signer;
 pub use approval::{approval, question};
 pub(crate) use approval::{duration, escaped};
 pub use facts::{
-    clearance, evidence, list_read, observation, ownership, personal_data, price, standing,
+    clearance, client_status, evidence, list_read, observation, ownership, personal_data, price,
 };
 pub use founding::{founding, resumption};
 pub use policy::policy_facts;
@@ -22,7 +22,7 @@ pub use signer::{
 
 use crate::{
     Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, Rule, State, Tokens,
-    approval_key::{ApprovalKey, Evidence},
+    approval_key::Evidence,
     labels::{Labelled, Labels},
     proposal::Answers,
 };
@@ -49,29 +49,14 @@ pub struct SignedAnswer {
 /// charter lists for this person. Only [`verify_answer`] creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Verified {
-    answer: Answer,
-    approver: PersonId,
-    key: ApprovalKey,
-    evidence: Evidence,
+    signed: SignedAnswer,
     is_program: bool,
 }
 
 impl Verified {
-    pub const fn answer(&self) -> Answer {
-        self.answer
-    }
-
-    pub const fn approver(&self) -> PersonId {
-        self.approver
-    }
-
-    pub const fn is_program(&self) -> bool {
-        self.is_program
-    }
-
-    /// Returns the key, and what proves that it was used.
-    pub fn evidence(self) -> (ApprovalKey, Evidence) {
-        (self.key, self.evidence)
+    /// Returns the answer, and whether its approver is a program.
+    pub(crate) fn into_parts(self) -> (SignedAnswer, bool) {
+        (self.signed, self.is_program)
     }
 }
 
@@ -121,16 +106,14 @@ pub fn verify_answer(
         state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;
     let Some(key) = person.approval_key(key) else {
         let reason = format!("{key} is not an approval key of {approver}");
-        return Err(Refusal::new(Rule::ApprovalKeyUnknown, reason));
+        return Rule::ApprovalKeyUnknown.refuse(reason);
     };
     let text = approval(state, context, answers, answer, approver);
     if !key.verify(&text, evidence) {
         let reason = "this key did not sign this answer to the proposal's present statement";
-        return Err(Refusal::new(Rule::ApprovalSignature, reason));
+        return Rule::ApprovalSignature.refuse(reason);
     }
-    let key = key.clone();
-    let evidence = evidence.clone();
-    Ok(Verified { answer, approver, key, evidence, is_program: person.program })
+    Ok(Verified { signed: signed.clone(), is_program: person.program })
 }
 
 /// What things were called when a proposal was opened.
@@ -156,7 +139,6 @@ impl Names<'_> {
 
 /// Formats an amount for people. The policy in force knows every token that was ever admitted.
 pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> String {
-    let charter = state.charter.in_force();
-    let policy = charter.map(|charter| &charter.policy.tokens);
-    policy.unwrap_or(&Tokens::default()).quantity(amount, asset)
+    let tokens = state.policy().map(|policy| &policy.tokens);
+    tokens.unwrap_or(&Tokens::default()).quantity(amount, asset)
 }

@@ -83,14 +83,14 @@ fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
     for (network, blocks) in &policy.settled_after {
         facts.insert(format!("settled on {network}"), format!("after {blocks} blocks"));
     }
-    for (network, most) in &policy.cancellation_fees {
-        let most = policy.tokens.quantity(*most, network.native_asset());
-        facts.insert(format!("a cancellation on {network}"), format!("may cost at most {most}"));
+    for (network, max) in &policy.cancellation_fees {
+        let max = policy.tokens.quantity(*max, network.native_asset());
+        facts.insert(format!("a cancellation on {network}"), format!("may cost at most {max}"));
     }
     for (asset, token) in &policy.tokens.0 {
-        let Token { id, decimals, least_sweep, closed } = token;
+        let Token { id, decimals, min_sweep, closed } = token;
         let closed = if *closed { "; closed, so nobody can pay it" } else { "" };
-        let least = policy.tokens.quantity(*least_sweep, *asset);
+        let least = policy.tokens.quantity(*min_sweep, *asset);
         let has = if id.is_collection() {
             "with all of its items".to_owned()
         } else {
@@ -118,7 +118,7 @@ fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
     if let Some(source) = &policy.prices {
         let fact = format!(
             "in {} by ed25519 {}, good for {}",
-            source.reference,
+            source.currency,
             source.key,
             duration(source.max_age_s)
         );
@@ -140,10 +140,10 @@ fn upkeep(accounts: &Accounts, policy: &Policy, facts: &mut BTreeMap<String, Str
             amount(*per_day)
         );
         facts.insert(format!("upkeep of {network}"), fact);
-        if let Some(OwnNode { fills, peers }) = node {
+        if let Some(OwnNode { funding, peers }) = node {
             let peers: Vec<_> = peers.iter().map(ToString::to_string).collect();
             let fact =
-                format!("gets funds at {fills}, and may open channels to {}", peers.join(", "));
+                format!("gets funds at {funding}, and may open channels to {}", peers.join(", "));
             facts.insert(format!("own node on {network}"), fact);
         }
     }
@@ -223,7 +223,7 @@ fn describe_scope(tokens: &Tokens, scope: &Scope) -> String {
     only("of", list(assets));
     only("on", list(networks));
     only("from wallets", list(wallets));
-    only("from tiers", list(wallet_tiers.iter().map(|tier| format!("{tier:?}").to_lowercase())));
+    only("from tiers", list(wallet_tiers.iter().map(|tier| tier.name())));
     only("for clients", list(clients));
     only("for clients of class", list(classes));
     only("to", list(destinations));

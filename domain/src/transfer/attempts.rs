@@ -6,11 +6,11 @@
 //! signed, so all of these are kept.
 
 use super::{
-    Abandoned, AttemptAuthorised, AttemptRefused, AttemptSigned, Command, Confirmed, Failed,
-    FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose, Superseded, Transfer,
-    TransferEvent, TransferRequest,
+    Abandoned, AttemptAuthorised, AttemptBroadcast, AttemptRefused, AttemptSigned, Command,
+    Confirmed, Failed, FeeCapRaised, Lapsed, PartiallySigned, ReturnAuthorised, ReturnPurpose,
+    Superseded, Transfer, TransferEvent, TransferRequest,
 };
-use crate::{Amount, Bytes, FundsModel, ProposalId, Refusal, Rule, deposit::BlockRef};
+use crate::{Amount, Bytes, ProposalId, Refusal, Rule, deposit::BlockRef};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,55 +52,6 @@ pub struct SignedAttempt {
     /// Whether it was recorded only after the network had it.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_late: bool,
-}
-
-impl Transfer {
-    /// Applies an event that doesn't change the transfer's state. Returns `None` for other events,
-    /// and `Some(false)` if the log is damaged.
-    pub(super) fn amend(&mut self, event: &TransferEvent) -> Option<bool> {
-        if let TransferEvent::FeeCapRaised(raised) = event {
-            Some(self.raise(raised.fee_cap))
-        } else if let TransferEvent::AbandonmentApproved(approved) = event {
-            Some(self.abandon(approved.proposal))
-        } else if let TransferEvent::AttemptFound(attempt) = event {
-            Some(self.record_found(attempt))
-        } else {
-            None
-        }
-    }
-
-    fn raise(&mut self, fee_cap: Amount) -> bool {
-        let request: &mut TransferRequest = match self {
-            Self::Approved(request) => request,
-            Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
-                &mut attempts.request
-            }
-            Self::Unknown
-            | Self::Checking(_)
-            | Self::AwaitingApproval(_)
-            | Self::Confirmed(_)
-            | Self::Closed(_) => return false,
-        };
-        request.intent.fee_cap = fee_cap;
-        true
-    }
-
-    fn abandon(&mut self, proposal: ProposalId) -> bool {
-        match self {
-            Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
-                attempts.abandoned_by = Some(proposal);
-                // Signers refuse a cancellation whose approval has expired. Now they can sign it.
-                attempts.refused.clear();
-                true
-            }
-            Self::Unknown
-            | Self::Checking(_)
-            | Self::AwaitingApproval(_)
-            | Self::Approved(_)
-            | Self::Confirmed(_)
-            | Self::Closed(_) => false,
-        }
-    }
 }
 
 impl Attempts {
@@ -150,14 +101,11 @@ impl Attempts {
     }
 
     /// Only the first signature of each cosigner counts.
-    pub(super) fn record_partial(
-        &self,
-        partial: PartiallySigned,
-    ) -> Result<Vec<TransferEvent>, Refusal> {
+    fn record_partial(&self, partial: PartiallySigned) -> Result<Vec<TransferEvent>, Refusal> {
         self.check_current(partial.attempt)?;
         let are_whole = partial.signatures.iter().all(|signature| signature.as_slice().len() == 64);
         if partial.signatures.is_empty() || !are_whole {
-            return refuse(Rule::AttemptState, "a cosigner signs each input with 64 bytes");
+            return Rule::AttemptState.refuse("a cosigner signs each input with 64 bytes");
         }
         // After a crash, the server can record the same signatures again.
         if self.partials.contains_key(&partial.place) {
@@ -167,21 +115,18 @@ impl Attempts {
     }
 
     /// Each signer refuses an attempt once.
-    pub(super) fn record_refusal(
-        &self,
-        refused: AttemptRefused,
-    ) -> Result<Vec<TransferEvent>, Refusal> {
+    fn record_refusal(&self, refused: AttemptRefused) -> Result<Vec<TransferEvent>, Refusal> {
         self.check_current(refused.attempt)?;
         let has_refused = self.refused.contains(&refused.signer);
         Ok(if has_refused { Vec::new() } else { vec![refused.into()] })
     }
 
-    pub(super) fn check_current(&self, attempt: u32) -> Result<(), Refusal> {
+    fn check_current(&self, attempt: u32) -> Result<(), Refusal> {
         if attempt == self.current.attempt {
             return Ok(());
         }
         let reason = format!("the current attempt is {}, not {attempt}", self.current.attempt);
-        refuse(Rule::AttemptState, reason)
+        Rule::AttemptState.refuse(reason)
     }
 
     /// The signed CPFP children of an attempt.
@@ -209,58 +154,67 @@ impl Attempts {
 
     /// Whether abstentions can end the transfer. After a cancellation they can't, because signers
     /// that abstained still sign it. Then only the chain can tell.
-    pub(super) fn can_fail(&self) -> bool {
+    fn can_fail(&self) -> bool {
         let has_return = self.returns.is_some()
             || self.superseded.values().any(|before| before.returns.is_some());
         self.complete.is_empty() && !has_return
     }
 
+    /// Decides the commands of a transfer that has attempts. `state` says how far the current one is.
     pub(super) fn decide(
         &self,
-        command: Command,
         state: &Transfer,
+        command: Command,
     ) -> Result<Vec<TransferEvent>, Refusal> {
-        match command {
-            Command::Authorise(attempt) => self.add_payment(attempt),
-            Command::Return { returned, cancellation_cap } => {
+        use Command as C;
+        match (state, command) {
+            (_, C::Authorise(attempt)) => self.add_payment(attempt),
+            (_, C::Return { returned, cancellation_cap }) => {
                 self.add_return(returned, cancellation_cap)
             }
-            Command::ApproveAbandonment(approved) => Ok(vec![approved.into()]),
+            (_, C::ApproveAbandonment(approved)) => Ok(vec![approved.into()]),
+            (_, C::RaiseFeeCap(raised)) => {
+                self.check_payable()?;
+                raise(&self.request, raised)
+            }
+            (Transfer::Signing(_), C::RecordRefusal(refused)) => self.record_refusal(refused),
+            (Transfer::Signing(_), C::RecordPartial(partial)) => self.record_partial(partial),
+            // Also after a reorganisation that undid an earlier attempt, if this one wasn't signed yet.
+            (_, C::RecordSigned(signed)) => {
+                self.check_current(signed.attempt)?;
+                Ok(if self.signed.is_some() { Vec::new() } else { vec![signed.into()] })
+            }
+            (Transfer::Signed(_), C::RecordBroadcast { attempt }) => {
+                self.check_current(attempt)?;
+                Ok(vec![AttemptBroadcast { attempt }.into()])
+            }
+            // After a crash, the server can broadcast again, and a cosigner may sign late.
+            (Transfer::Broadcast(_), C::RecordBroadcast { .. }) | (_, C::RecordPartial(_)) => {
+                Ok(Vec::new())
+            }
+            (_, C::RecordFound(attempt)) => self.accept_found(attempt),
             // The chain can't have what nobody has signed.
-            Command::Confirm(_) | Command::Abandon(_) | Command::FailOnChain { .. }
+            (_, C::Confirm(_) | C::Abandon(_) | C::FailOnChain { .. })
                 if self.complete.is_empty() =>
             {
                 state.not_now()
             }
-            Command::RecordFound(attempt) => self.accept_found(attempt),
-            Command::Confirm(confirmed) => self.confirm(confirmed),
-            Command::Abandon(abandoned) => self.abandon(abandoned),
-            Command::FailOnChain { attempt, fee, reason } => {
+            (_, C::Confirm(confirmed)) => self.confirm(confirmed),
+            (_, C::Abandon(abandoned)) => self.abandon(abandoned),
+            (_, C::FailOnChain { attempt, fee, reason }) => {
                 self.payment(attempt)?;
                 check_cost(&self.request, fee)?;
                 Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
             }
-            Command::Exclude { reason } => {
+            (_, C::Exclude { reason }) => {
                 Ok(vec![Failed { reason, abstentions: Vec::new() }.into()])
             }
-            Command::Lapse(lapsed) => self.lapse(lapsed),
-            Command::Request { .. }
-            | Command::Move(_)
-            | Command::Clear
-            | Command::Refuse(_)
-            | Command::Approve
-            | Command::Reject
-            | Command::Cancel { .. }
-            | Command::Expire
-            | Command::Stop(_)
-            | Command::RaiseFeeCap(_)
-            | Command::RecordRefusal(_)
-            | Command::RecordPartial(_)
-            | Command::RecordSigned(_)
-            | Command::RecordBroadcast { .. }
-            | Command::Reorganise
-            | Command::Settle
-            | Command::Fail { .. } => state.not_now(),
+            (_, C::Lapse(lapsed)) => self.lapse(lapsed),
+            // Once an attempt is signed, only its chain can end the transfer.
+            (Transfer::Signing(_), C::Fail { reason, abstentions }) if self.can_fail() => {
+                Ok(vec![Failed { reason, abstentions }.into()])
+            }
+            (_, _) => state.not_now(),
         }
     }
 
@@ -272,7 +226,7 @@ impl Attempts {
             "attempt {} can't follow attempt {}: count up by one",
             next.attempt, self.current.attempt
         );
-        refuse(Rule::AttemptState, reason)
+        Rule::AttemptState.refuse(reason)
     }
 
     /// The approvals of a confirmed payment are used up. If a reorganisation undoes it, nobody
@@ -283,12 +237,7 @@ impl Attempts {
         }
         let reason = "a reorganisation undid the payment: only transactions that were signed \
                        before can pay";
-        refuse(Rule::TransferState, reason)
-    }
-
-    pub(super) fn raise(&self, raised: FeeCapRaised) -> Result<Vec<TransferEvent>, Refusal> {
-        self.check_payable()?;
-        raise(&self.request, raised)
+        Rule::TransferState.refuse(reason)
     }
 
     /// A replacement must cost more than the signed transactions, or nodes would not relay it (BIP
@@ -297,19 +246,13 @@ impl Attempts {
     fn check_replacement(&self, fee: Amount, cap: Amount) -> Result<(), Refusal> {
         check_cap(fee, cap)?;
         let network = self.request.intent.network();
-        let replaced = match network.funds() {
-            // Nodes replace no transaction there, whatever the next one costs.
-            FundsModel::Outputs if network.has_tokens() => None,
-            FundsModel::Outputs => self.highest_fee(),
-            FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-                None
-            }
-        };
-        match replaced.filter(|highest| fee <= *highest) {
+        // Where UTXOs can have tokens, nodes replace no transaction, whatever the next one costs.
+        let compares_fees = network.funds().has_utxos() && !network.has_tokens();
+        match self.highest_fee().filter(|highest| compares_fees && fee <= *highest) {
             None => Ok(()),
             Some(highest) => {
                 let reason = format!("a replacement must cost more than {highest}, not {fee}");
-                refuse(Rule::AttemptState, reason)
+                Rule::AttemptState.refuse(reason)
             }
         }
     }
@@ -322,7 +265,7 @@ impl Attempts {
         if self.is_abandoned() {
             let reason = "a quorum approved that the transfer is cancelled: only a cancellation \
                            can follow";
-            return refuse(Rule::TransferState, reason);
+            return Rule::TransferState.refuse(reason);
         }
         self.check_payable()?;
         self.check_replacement(next.fee, self.request.intent.fee_cap)?;
@@ -345,23 +288,21 @@ impl Attempts {
             }
             ReturnPurpose::Cancellation => {
                 let reason = "the payment is signed: only a quorum can approve its cancellation";
-                return refuse(Rule::TransferState, reason);
+                return Rule::TransferState.refuse(reason);
             }
             ReturnPurpose::Child { .. } if self.request.intent.includes_fee => {
                 let reason = "the fee comes out of what arrives: only a replacement can raise it";
-                return refuse(Rule::AttemptState, reason);
+                return Rule::AttemptState.refuse(reason);
             }
             ReturnPurpose::Child { parent } => {
                 self.check_payable()?;
                 let total_fee = fee.checked_add(self.payment(parent)?.authorised.fee);
-                let total_fee = total_fee.unwrap_or(Amount::new(u128::MAX));
+                let total_fee = total_fee.unwrap_or(Amount::MAX);
                 check_fee(&self.request, total_fee)?;
                 let highest_fee = self.children(parent).map(|child| child.authorised.fee).max();
                 if highest_fee.is_some_and(|highest_fee| fee <= highest_fee) {
-                    return refuse(
-                        Rule::AttemptState,
-                        "a new child must cost more than the earlier one",
-                    );
+                    let reason = "a new child must cost more than the earlier one";
+                    return Rule::AttemptState.refuse(reason);
                 }
             }
         }
@@ -377,7 +318,7 @@ impl Attempts {
             return Ok(vec![lapsed.into()]);
         }
         let reason = "the payment is signed: only a quorum can approve that no other one follows";
-        refuse(Rule::TransferState, reason)
+        Rule::TransferState.refuse(reason)
     }
 
     fn signed_attempt(&self, attempt: u32) -> Result<&SignedAttempt, Refusal> {
@@ -390,7 +331,7 @@ impl Attempts {
         match self.signed_attempt(attempt)? {
             payment @ SignedAttempt { returns: None, .. } => Ok(payment),
             SignedAttempt { returns: Some(_), .. } => {
-                refuse(Rule::AttemptState, format!("attempt {attempt} pays nobody"))
+                Rule::AttemptState.refuse(format!("attempt {attempt} pays nobody"))
             }
         }
     }
@@ -402,24 +343,20 @@ impl Attempts {
         let paid = confirmed.paid;
         let amount = self.request.intent.amount_after_fee(payment.authorised.fee)?;
         if paid != amount {
-            let reason = format!("the transfer pays {amount}, not {paid}");
-            return refuse(Rule::AmountInvalid, reason);
+            return Rule::AmountInvalid.refuse(format!("the transfer pays {amount}, not {paid}"));
         }
         check_cost(&self.request, confirmed.fee)?;
         let child = self.children(confirmed.attempt);
         let child = child.filter(|child| Some(child.authorised.attempt) == confirmed.child).last();
         if child.is_none() && (confirmed.child.is_some() || self.has_child(confirmed.attempt)) {
-            return refuse(
-                Rule::AttemptState,
-                "name the CPFP child that is final with the payment",
-            );
+            return Rule::AttemptState.refuse("name the CPFP child that is final with the payment");
         }
         let child_fee = child.map_or(Amount::ZERO, |child| child.authorised.fee);
         let authorised_fee = payment.authorised.fee.checked_add(child_fee).unwrap_or_default();
         let max_cost = self.request.intent.network().highest_cost(authorised_fee);
         if confirmed.fee > max_cost {
             let reason = format!("the payment's transactions can cost at most {max_cost}");
-            return refuse(Rule::FeeCap, reason);
+            return Rule::FeeCap.refuse(reason);
         }
         Ok(vec![confirmed.into()])
     }
@@ -433,13 +370,12 @@ impl Attempts {
         let signed = self.signed_attempt(abandoned.attempt)?;
         if signed.returns != Some(ReturnPurpose::Cancellation) {
             let reason = format!("attempt {} is not a cancellation", abandoned.attempt);
-            return refuse(Rule::AttemptState, reason);
+            return Rule::AttemptState.refuse(reason);
         }
         check_transaction(signed, &abandoned.transaction)?;
         let max_cost = self.request.intent.network().highest_cost(signed.authorised.fee);
         if abandoned.fee > max_cost {
-            let reason = format!("the cancellation can cost at most {max_cost}");
-            return refuse(Rule::FeeCap, reason);
+            return Rule::FeeCap.refuse(format!("the cancellation can cost at most {max_cost}"));
         }
         Ok(vec![abandoned.into()])
     }
@@ -457,7 +393,7 @@ fn check_transaction(attempt: &SignedAttempt, transaction: &str) -> Result<(), R
         return Ok(());
     }
     let reason = format!("attempt {} has another transaction id", attempt.authorised.attempt);
-    refuse(Rule::AttemptState, reason)
+    Rule::AttemptState.refuse(reason)
 }
 
 pub(super) fn check_fee(request: &TransferRequest, fee: Amount) -> Result<(), Refusal> {
@@ -472,7 +408,7 @@ fn check_cost(request: &TransferRequest, cost: Amount) -> Result<(), Refusal> {
 
 fn check_cap(fee: Amount, cap: Amount) -> Result<(), Refusal> {
     if fee > cap {
-        return refuse(Rule::FeeCap, format!("fee {fee} is above the cap {cap}"));
+        return Rule::FeeCap.refuse(format!("fee {fee} is above the cap {cap}"));
     }
     Ok(())
 }
@@ -484,14 +420,10 @@ pub(super) fn raise(
     if raised.fee_cap <= request.intent.fee_cap {
         let reason =
             format!("the fee cap is already {}: name a higher one", request.intent.fee_cap);
-        return refuse(Rule::FeeCap, reason);
+        return Rule::FeeCap.refuse(reason);
     }
     request.intent.amount_after_fee(raised.fee_cap)?;
     Ok(vec![raised.into()])
-}
-
-fn refuse<T>(rule: Rule, reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(rule, reason))
 }
 
 #[cfg(test)]

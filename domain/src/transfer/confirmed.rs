@@ -52,7 +52,7 @@ impl Transfer {
     /// The UTXOs that a confirmed payment has spent, until it is settled.
     pub(crate) fn spent_coins(&self) -> &[Coin] {
         if let Self::Confirmed(payment) = self
-            && let Some(Spent::Coins(coins)) = &payment.spent
+            && let Some(Spent::Utxos(coins)) = &payment.spent
         {
             coins
         } else {

@@ -8,161 +8,183 @@ use crate::{
 use serde::{Deserialize, Serialize};
 
 events! {
-    TransferEvent {
-        /// Somebody requested a transfer, and the policy was evaluated.
-        Requested = "transfer.requested";
-        /// The server moves funds within a wallet, or to another wallet of ours. The policy or a
-        /// rotation allows it, so nobody is asked.
-        MoveRequested = "transfer.move-requested";
-        /// The policy or compliance refuses the transfer.
-        Refused = "transfer.refused";
-        /// Every check of compliance is clear, so people are asked to approve the transfer.
-        Cleared = "transfer.cleared";
-        Approved = "transfer.approved";
-        /// The server built a transaction, which it may now show to signers.
-        AttemptAuthorised = "transfer.attempt-authorised";
-        /// A signer refused the attempt.
-        AttemptRefused = "transfer.attempt-refused";
-        /// One cosigner of a multisig wallet signed the attempt.
-        PartiallySigned = "transfer.partially-signed";
-        /// The complete signed transaction exists.
-        AttemptSigned = "transfer.attempt-signed";
-        /// The network has a transaction that the log lacks, or has with other signatures.
-        AttemptFound = "transfer.attempt-found";
-        /// A node accepted the transaction.
-        AttemptBroadcast = "transfer.attempt-broadcast";
-        /// The server built a transaction that pays nobody: a cancellation or a CPFP child.
-        ReturnAuthorised = "transfer.return-authorised";
-        /// A quorum approved a higher fee cap.
-        FeeCapRaised = "transfer.fee-cap-raised";
-        /// A quorum approved that the payment is cancelled on its chain.
-        AbandonmentApproved = "transfer.abandonment-approved";
-        /// One of the transfer's payments is final on its chain.
-        Confirmed = "transfer.confirmed";
-        /// A reorganisation removed the block of a confirmed payment. Its transactions can still
-        /// get into another block.
-        Reorganised = "transfer.reorganised";
-        /// No reorganisation is expected to undo the confirmed payment any more.
-        Settled = "transfer.settled";
-        /// A cancellation is final, so the payment can never take effect.
-        Abandoned = "transfer.abandoned";
-        /// All of its transactions have expired, so none can take effect any more.
-        Lapsed = "transfer.lapsed";
-        /// The transfer ended without a payment after it was approved.
-        Failed = "transfer.failed";
-        Rejected = "transfer.rejected";
-        /// The maker withdrew the transfer.
-        Cancelled = "transfer.cancelled";
-        /// The proposal expired, or too few people could still approve it.
-        Expired = "transfer.expired";
-        /// An officer stopped the transfer before there was anything to sign.
-        Stopped = "transfer.stopped";
+    TransferEvent:
+
+    /// Somebody requested a transfer, and the policy was evaluated.
+    pub struct Requested = "transfer.requested" {
+        pub intent: Intent,
+        pub maker: PersonId,
+        /// `None` if the policy refuses the transfer.
+        pub proposal: Option<ProposalId>,
+        pub client: ClientId,
+        /// The wallet of ours that gets it, if the server asks for a refill.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub refills: Option<WalletId>,
+        pub decision: PolicyDecision,
+        /// Set if compliance must clear the transfer first. People can't approve it later than this,
+        /// either.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub cleared_until: Option<Timestamp>,
     }
-}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Requested {
-    pub intent: Intent,
-    pub maker: PersonId,
-    /// `None` if the policy refuses the transfer.
-    pub proposal: Option<ProposalId>,
-    pub client: ClientId,
-    /// The wallet of ours that gets it, if the server asks for a refill.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub refills: Option<WalletId>,
-    pub decision: PolicyDecision,
-    /// Set if compliance must clear the transfer first. People can't approve it later than this,
-    /// either.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub cleared_until: Option<Timestamp>,
-}
+    /// The server moves funds within a wallet, or to another wallet of ours. The policy or a
+    /// rotation allows it, so nobody is asked.
+    pub struct MoveRequested = "transfer.move-requested" {
+        /// How much moves, and to which address. `account` belongs to the institution, and pays the
+        /// fee. If the amount includes the fee, less arrives.
+        pub intent: Intent,
+        pub internal: Move,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct MoveRequested {
-    /// How much moves, and to which address. `account` belongs to the institution, and pays the
-    /// fee. If the amount includes the fee, less arrives.
-    pub intent: Intent,
-    pub internal: Move,
-}
+    /// The policy or compliance refuses the transfer.
+    pub struct Refused = "transfer.refused" {
+        /// The first rule that refuses.
+        pub rule: Rule,
+        pub reason: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Refused {
-    /// The first rule that refuses.
-    pub rule: Rule,
-    pub reason: String,
-}
+    /// Every check of compliance is clear, so people are asked to approve the transfer.
+    pub struct Cleared = "transfer.cleared" {}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Approved {}
+    pub struct Approved = "transfer.approved" {}
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Cleared {}
+    /// The server built a transaction that would carry out the transfer, and may now show it to these signers.
+    pub struct AttemptAuthorised = "transfer.attempt-authorised" {
+        /// Counted from 1. Attempts exclude each other, for example because they spend the same UTXOs
+        /// ([`SingleUse`](crate::wallet::SingleUse) lists the other ways). But a CPFP child needs its
+        /// parent, and doesn't exclude it.
+        pub attempt: u32,
+        /// The unsigned transaction in the form of its chain family, such as a PSBT (BIP 174).
+        pub unsigned: Bytes,
+        /// The most that it can cost, in base units of the native asset, as far as a transaction can
+        /// limit that.
+        pub fee: Amount,
+        pub key: KeyId,
+        /// The holders that should sign.
+        pub signers: Vec<SignerId>,
+    }
 
-/// A transaction that would carry out the transfer, and the signers that should sign it.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptAuthorised {
-    /// Counted from 1. Attempts exclude each other, for example because they spend the same UTXOs
-    /// ([`SingleUse`](crate::wallet::SingleUse) lists the other ways). But a CPFP child needs its
-    /// parent, and doesn't exclude it.
-    pub attempt: u32,
-    /// The unsigned transaction in the form of its chain family, such as a PSBT (BIP 174).
-    pub unsigned: Bytes,
-    /// The most that it can cost, in base units of the native asset, as far as a transaction can
-    /// limit that.
-    pub fee: Amount,
-    pub key: KeyId,
-    /// The holders that should sign.
-    pub signers: Vec<SignerId>,
-}
+    /// A signer refused the attempt.
+    pub struct AttemptRefused = "transfer.attempt-refused" {
+        pub attempt: u32,
+        pub signer: SignerId,
+        pub rule: Rule,
+        pub reason: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptRefused {
-    pub attempt: u32,
-    pub signer: SignerId,
-    pub rule: Rule,
-    pub reason: String,
-}
+    /// One cosigner of a multisig wallet signed the attempt.
+    pub struct PartiallySigned = "transfer.partially-signed" {
+        pub attempt: u32,
+        /// The place of the cosigner's key in the wallet's descriptor, counted from 1.
+        pub place: u16,
+        /// One for each input, in order: `r ‖ s` of ECDSA with low s, or BIP 340.
+        pub signatures: Vec<Bytes>,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct PartiallySigned {
-    pub attempt: u32,
-    /// The place of the cosigner's key in the wallet's descriptor, counted from 1.
-    pub place: u16,
-    /// One for each input, in order: `r ‖ s` of ECDSA with low s, or BIP 340.
-    pub signatures: Vec<Bytes>,
-}
+    /// The complete signed transaction exists.
+    pub struct AttemptSigned = "transfer.attempt-signed" {
+        pub attempt: u32,
+        /// As nodes accept it.
+        pub raw: Bytes,
+        /// The transaction's id, as nodes print it.
+        pub transaction: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptSigned {
-    pub attempt: u32,
-    /// As nodes accept it.
-    pub raw: Bytes,
-    /// The transaction's id, as nodes print it.
-    pub transaction: String,
-}
+    /// The network has a transaction that the log lacks, or has with other signatures.
+    pub struct AttemptFound = "transfer.attempt-found" {
+        pub attempt: u32,
+        pub raw: Bytes,
+        /// The transaction's id, as nodes print it.
+        pub transaction: String,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptFound {
-    pub attempt: u32,
-    pub raw: Bytes,
-    /// The transaction's id, as nodes print it.
-    pub transaction: String,
-}
+    /// A node accepted the transaction.
+    pub struct AttemptBroadcast = "transfer.attempt-broadcast" {
+        pub attempt: u32,
+    }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AttemptBroadcast {
-    pub attempt: u32,
+    /// The server built a transaction that pays nobody: a cancellation or a CPFP child. All that it spends returns to the wallet.
+    pub struct ReturnAuthorised = "transfer.return-authorised" {
+        pub returns: ReturnPurpose,
+        /// Numbered together with the transfer's other attempts.
+        pub attempt: AttemptAuthorised,
+    }
+
+    /// A quorum approved a higher fee cap.
+    pub struct FeeCapRaised = "transfer.fee-cap-raised" {
+        pub proposal: ProposalId,
+        /// In base units of the native asset.
+        pub fee_cap: Amount,
+    }
+
+    /// A quorum approved that the payment is cancelled on its chain.
+    pub struct AbandonmentApproved = "transfer.abandonment-approved" {
+        pub proposal: ProposalId,
+    }
+
+    /// One of the transfer's payments is final on its chain.
+    pub struct Confirmed = "transfer.confirmed" {
+        pub attempt: u32,
+        /// The CPFP child that paid for it, if there is one. It is final too.
+        pub child: Option<u32>,
+        /// The id of the attempt's transaction.
+        pub transaction: String,
+        /// The output that another wallet of ours gets, if it is an internal move. Otherwise 0.
+        #[serde(default, skip_serializing_if = "is_first")]
+        pub vout: u32,
+        pub block: BlockRef,
+        /// What reached the destination.
+        pub paid: Amount,
+        /// What the network took, including the child's fee.
+        pub fee: Amount,
+    }
+
+    /// A reorganisation removed the block of a confirmed payment. Its transactions can still
+    /// get into another block.
+    pub struct Reorganised = "transfer.reorganised" {
+        /// The block that the chain has replaced.
+        pub block: BlockRef,
+    }
+
+    /// No reorganisation is expected to undo the confirmed payment any more.
+    pub struct Settled = "transfer.settled" {}
+
+    /// A cancellation is final, so the payment can never take effect.
+    pub struct Abandoned = "transfer.abandoned" {
+        pub attempt: u32,
+        pub transaction: String,
+        pub block: BlockRef,
+        pub fee: Amount,
+    }
+
+    /// All of its transactions have expired, so none can take effect any more.
+    pub struct Lapsed = "transfer.lapsed" {
+        /// A final block after the expiry of every attempt. None is in the chain up to there.
+        pub block: BlockRef,
+    }
+
+    /// The transfer ended without a payment after it was approved.
+    pub struct Failed = "transfer.failed" {
+        pub reason: String,
+        /// From every signer that an attempt named, so no signature exists or ever will. Empty if there
+        /// was no attempt, or if the chain shows that nothing was paid.
+        pub abstentions: Vec<Abstention>,
+    }
+
+    pub struct Rejected = "transfer.rejected" {}
+
+    /// The maker withdrew the transfer.
+    pub struct Cancelled = "transfer.cancelled" {}
+
+    /// The proposal expired, or too few people could still approve it.
+    pub struct Expired = "transfer.expired" {}
+
+    /// An officer stopped the transfer before there was anything to sign.
+    pub struct Stopped = "transfer.stopped" {
+        pub person: PersonId,
+        /// No personal data, because the log is never erased.
+        pub reason: String,
+    }
 }
 
 /// The purpose of a transaction that pays nobody.
@@ -179,47 +201,6 @@ pub enum ReturnPurpose {
     },
 }
 
-/// A transaction that returns everything it spends to the wallet.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ReturnAuthorised {
-    pub returns: ReturnPurpose,
-    /// Numbered together with the transfer's other attempts.
-    pub attempt: AttemptAuthorised,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct FeeCapRaised {
-    pub proposal: ProposalId,
-    /// In base units of the native asset.
-    pub fee_cap: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AbandonmentApproved {
-    pub proposal: ProposalId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Confirmed {
-    pub attempt: u32,
-    /// The CPFP child that paid for it, if there is one. It is final too.
-    pub child: Option<u32>,
-    /// The id of the attempt's transaction.
-    pub transaction: String,
-    /// The output that another wallet of ours gets, if it is an internal move. Otherwise 0.
-    #[serde(default, skip_serializing_if = "is_first")]
-    pub vout: u32,
-    pub block: BlockRef,
-    /// What reached the destination.
-    pub paid: Amount,
-    /// What the network took, including the child's fee.
-    pub fee: Amount,
-}
-
 impl Confirmed {
     /// The output that another wallet of ours gets, if it is an internal move.
     pub fn outpoint(&self) -> OutPoint {
@@ -232,42 +213,6 @@ const fn is_first(vout: &u32) -> bool {
     *vout == 0
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Reorganised {
-    /// The block that the chain has replaced.
-    pub block: BlockRef,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Settled {}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Abandoned {
-    pub attempt: u32,
-    pub transaction: String,
-    pub block: BlockRef,
-    pub fee: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Lapsed {
-    /// A final block after the expiry of every attempt. None is in the chain up to there.
-    pub block: BlockRef,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Failed {
-    pub reason: String,
-    /// From every signer that an attempt named, so no signature exists or ever will. Empty if there
-    /// was no attempt, or if the chain shows that nothing was paid.
-    pub abstentions: Vec<Abstention>,
-}
-
 /// A signer's promise that it has signed no payment of this transfer, and never will.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -275,24 +220,4 @@ pub struct Abstention {
     pub signer: SignerId,
     /// Ed25519 by the signer's identity key, over [`crate::statement::abstention`].
     pub signature: Bytes,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Rejected {}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Cancelled {}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Expired {}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Stopped {
-    pub person: PersonId,
-    /// No personal data, because the log is never erased.
-    pub reason: String,
 }

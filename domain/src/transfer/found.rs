@@ -4,7 +4,7 @@
 
 use super::{
     AttemptAuthorised, AttemptFound, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt,
-    Transfer, TransferEvent,
+    TransferEvent,
 };
 use crate::{Refusal, Rule};
 use serde::{Deserialize, Serialize};
@@ -17,42 +17,26 @@ pub struct Superseded {
     pub authorised: AttemptAuthorised,
 }
 
-impl Transfer {
-    /// Applies that the network has one of the attempts. Returns `false` if the log is damaged.
-    pub(super) fn record_found(&mut self, found: &AttemptFound) -> bool {
-        match self {
-            Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
-                attempts.record_found(found)
-            }
-            Self::Unknown
-            | Self::Checking(_)
-            | Self::AwaitingApproval(_)
-            | Self::Approved(_)
-            | Self::Confirmed(_)
-            | Self::Closed(_) => false,
-        }
-    }
-}
-
 impl Attempts {
-    fn record_found(&mut self, found: &AttemptFound) -> bool {
+    /// Applies that the network has one of the attempts. Returns `None` if the log is damaged.
+    pub(super) fn record_found(&mut self, found: &AttemptFound) -> Option<()> {
         let AttemptFound { attempt, raw, transaction } = found.clone();
         let is_recorded = |earlier: &SignedAttempt| earlier.signed.transaction == transaction;
         if self.complete.get(&attempt).is_some_and(is_recorded) {
-            return false;
+            return None;
         }
         let recorded = self.complete.remove(&attempt);
         let (returns, authorised) = match (self.superseded.remove(&attempt), recorded) {
             (Some(superseded), _) => (superseded.returns, superseded.authorised),
             (None, Some(recorded)) => (recorded.returns, recorded.authorised),
-            (None, None) => return false,
+            (None, None) => return None,
         };
         let signed = AttemptSigned { attempt, raw, transaction };
         if let Some(current) = self.signed.as_mut().filter(|signed| signed.attempt == attempt) {
             current.clone_from(&signed);
         }
         let complete = SignedAttempt { returns, authorised, signed, is_late: true };
-        self.complete.insert(attempt, complete).is_none()
+        self.complete.insert(attempt, complete).is_none().then_some(())
     }
 
     /// Decides to record a transaction that the network has. The caller has checked that it is this attempt.
@@ -60,19 +44,16 @@ impl Attempts {
         &self,
         attempt: AttemptFound,
     ) -> Result<Vec<TransferEvent>, Refusal> {
-        match self.complete.get(&attempt.attempt) {
+        let number = attempt.attempt;
+        match self.complete.get(&number) {
             // The log has exactly this transaction already.
-            Some(signed) if signed.signed.transaction == attempt.transaction => {
-                return Ok(Vec::new());
+            Some(signed) if signed.signed.transaction == attempt.transaction => Ok(Vec::new()),
+            None if !self.superseded.contains_key(&number) => {
+                let reason =
+                    format!("attempt {number} is neither signed nor replaced by a later one");
+                Rule::AttemptState.refuse(reason)
             }
-            Some(_) => return Ok(vec![attempt.into()]),
-            None if self.superseded.contains_key(&attempt.attempt) => {
-                return Ok(vec![attempt.into()]);
-            }
-            None => {}
+            Some(_) | None => Ok(vec![attempt.into()]),
         }
-        let reason =
-            format!("attempt {} is neither signed nor replaced by a later one", attempt.attempt);
-        Err(Refusal::new(Rule::AttemptState, reason))
     }
 }

@@ -8,7 +8,7 @@
 
 use super::{MoveRequested, TransferRequest};
 use crate::{
-    AddressPath, FundsModel, ProposalId, Refusal, Sums, WalletId,
+    AddressPath, ProposalId, Refusal, Sums, WalletId,
     wallet::{OutPoint, Wallet, paid_successor},
 };
 use serde::{Deserialize, Serialize};
@@ -27,12 +27,12 @@ pub struct Move {
     /// whose own proposal is in the request.
     pub rotation: Option<ProposalId>,
     /// The UTXOs to spend. Empty on networks with accounts, and for a refill, which can spend any.
-    pub coins: Vec<OutPoint>,
+    pub utxos: Vec<OutPoint>,
 }
 
 impl Move {
     pub(super) const fn refill(to: WalletId) -> Self {
-        Self { from: AddressPath::OWN, to, rotation: None, coins: Vec::new() }
+        Self { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() }
     }
 }
 
@@ -66,7 +66,7 @@ impl TransferRequest {
     pub fn joins_coins(&self) -> bool {
         let stays =
             self.internal.as_ref().is_some_and(|internal| internal.to == self.intent.wallet);
-        stays && self.intent.network().funds() == FundsModel::Outputs
+        stays && self.intent.network().funds().has_utxos()
     }
 
     /// Whether the policy or a rotation allows it, and nobody approves it.

@@ -16,12 +16,7 @@ mod request;
 pub use attempts::{Attempts, SignedAttempt};
 pub use command::Command;
 pub use confirmed::ConfirmedPayment;
-pub use event::{
-    Abandoned, AbandonmentApproved, Abstention, Approved, AttemptAuthorised, AttemptBroadcast,
-    AttemptFound, AttemptRefused, AttemptSigned, Cancelled, Cleared, Confirmed, Expired, Failed,
-    FeeCapRaised, Lapsed, MoveRequested, PartiallySigned, Refused, Rejected, Reorganised,
-    Requested, ReturnAuthorised, ReturnPurpose, Settled, Stopped, TransferEvent,
-};
+pub use event::*;
 pub use found::Superseded;
 pub use internal::Move;
 pub use paid::PaidDestinations;
@@ -116,17 +111,11 @@ impl Transfer {
 
     /// `None` before the first attempt, and once it is confirmed or closed.
     pub fn attempts(&self) -> Option<&Attempts> {
-        match self {
-            Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts) => {
-                Some(attempts)
-            }
-            Self::Unknown
-            | Self::Checking(_)
-            | Self::AwaitingApproval(_)
-            | Self::Approved(_)
-            | Self::Confirmed(_)
-            | Self::Closed(_) => None,
-        }
+        let (Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts)) = self
+        else {
+            return None;
+        };
+        Some(attempts)
     }
 
     /// Like [`Self::attempts`], but also returns those of a confirmed payment that a reorganisation can still undo.
@@ -171,122 +160,25 @@ impl Transfer {
 
     /// Refuses because the transfer's state doesn't allow the command.
     pub fn not_now<T>(&self) -> Result<T, Refusal> {
-        Err(Refusal::new(Rule::TransferState, format!("the transfer is {}", self.name())))
-    }
-}
-
-fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
-    if requested.intent.amount.is_zero() {
-        return Err(Refusal::new(Rule::AmountInvalid, "the amount must be more than zero"));
-    }
-    match requested.decision.allowed() {
-        Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
-        Err(Refusal { rule, reason }) => Ok(vec![
-            Requested { proposal: None, ..requested }.into(),
-            Refused { rule, reason }.into(),
-        ]),
-    }
-}
-
-impl Aggregate for Transfer {
-    const KIND: &'static str = "transfer";
-    type Command = Command;
-    type Event = TransferEvent;
-
-    #[expect(clippy::too_many_lines, reason = "one arm for each lawful step, and nothing else")]
-    fn decide(&self, command: Command) -> Result<Vec<TransferEvent>, Refusal> {
-        use Command as C;
-        match (self, command) {
-            (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
-            (Self::Unknown, C::Move(requested)) => Ok(vec![(*requested).into()]),
-            (_, C::Request { .. } | C::Move(_)) => {
-                Err(Refusal::new(Rule::IdTaken, "there is a transfer with this id already"))
-            }
-            (Self::Checking(_), C::Clear) => Ok(vec![Cleared {}.into()]),
-            (
-                Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_),
-                C::Refuse(refused),
-            ) => Ok(vec![refused.into()]),
-            (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
-            (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
-            (
-                Self::Checking(request) | Self::AwaitingApproval(request) | Self::Approved(request),
-                C::Cancel { person },
-            ) => request.cancel(person),
-            (Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_), C::Expire) => {
-                Ok(vec![Expired {}.into()])
-            }
-            (
-                Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_),
-                C::Stop(stopped),
-            ) => {
-                check_reason(&stopped.reason)?;
-                Ok(vec![stopped.into()])
-            }
-            (Self::Approved(request), C::Authorise(attempt)) => request.first_attempt(attempt),
-            (
-                Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
-                command @ (C::Authorise(_)
-                | C::Return { .. }
-                | C::Confirm(_)
-                | C::Abandon(_)
-                | C::FailOnChain { .. }
-                | C::Exclude { .. }
-                | C::Lapse(_)
-                | C::RecordFound(_)
-                | C::ApproveAbandonment(_)),
-            ) => attempts.decide(command, self),
-            (Self::Confirmed(payment), C::Reorganise) => Ok(vec![payment.reorganise().into()]),
-            (Self::Confirmed(_), C::Settle) => Ok(vec![Settled {}.into()]),
-            (Self::Approved(request), C::RaiseFeeCap(raised)) => attempts::raise(request, raised),
-            (
-                Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
-                C::RaiseFeeCap(raised),
-            ) => attempts.raise(raised),
-            (Self::Signing(attempts), C::RecordRefusal(refused)) => {
-                attempts.record_refusal(refused)
-            }
-            (Self::Signing(attempts), C::RecordPartial(partial)) => {
-                attempts.record_partial(partial)
-            }
-            // Also after a reorganisation that undid an earlier attempt, if this one wasn't signed
-            // yet.
-            (
-                Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
-                C::RecordSigned(signed),
-            ) => {
-                attempts.check_current(signed.attempt)?;
-                Ok(if attempts.signed.is_some() { Vec::new() } else { vec![signed.into()] })
-            }
-            (Self::Signed(attempts), C::RecordBroadcast { attempt }) => {
-                attempts.check_current(attempt)?;
-                Ok(vec![AttemptBroadcast { attempt }.into()])
-            }
-            // After a crash, the server can broadcast again, and a cosigner may sign late.
-            (Self::Broadcast(_), C::RecordBroadcast { .. } | C::RecordPartial(_))
-            | (Self::Signed(_), C::RecordPartial(_)) => Ok(Vec::new()),
-            // There was nothing to sign yet, so nobody has to abstain.
-            (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {
-                Ok(vec![Failed { reason, abstentions }.into()])
-            }
-            // Once an attempt is signed, only its chain can end the transfer.
-            (Self::Signing(attempts), C::Fail { reason, abstentions }) if attempts.can_fail() => {
-                Ok(vec![Failed { reason, abstentions }.into()])
-            }
-            (state, _) => state.not_now(),
+        if let Self::Unknown = self {
+            let reason = "there is no such transfer, or it ended more than a week ago";
+            return Rule::TransferState.refuse(reason);
         }
+        Rule::TransferState.refuse(format!("the transfer is {}", self.name()))
     }
 
-    #[expect(clippy::too_many_lines, reason = "one arm for each lawful step, and nothing else")]
-    fn evolve(&mut self, event: &TransferEvent, time: Timestamp) -> Result<(), Corrupt> {
+    fn attempts_mut(&mut self) -> Option<&mut Attempts> {
+        let (Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts)) = self
+        else {
+            return None;
+        };
+        Some(attempts)
+    }
+
+    /// Returns the next state of a transfer without current attempts. `None` if the log is damaged.
+    fn after(self, event: &TransferEvent, time: Timestamp) -> Option<Self> {
         use TransferEvent as E;
-        let name = self.name();
-        if let Some(is_possible) = self.amend(event) {
-            let kind = event.kind();
-            let corrupt = Corrupt { aggregate: Self::KIND, state: name, event: kind };
-            return if is_possible { Ok(()) } else { Err(corrupt) };
-        }
-        *self = match (std::mem::take(self), event) {
+        Some(match (self, event) {
             (Self::Unknown, E::Requested(requested)) => {
                 let request = Box::new(TransferRequest::requested(requested, time));
                 if requested.cleared_until.is_some() {
@@ -295,32 +187,43 @@ impl Aggregate for Transfer {
                     Self::AwaitingApproval(request)
                 }
             }
-            (Self::Checking(request), E::Cleared(_)) => Self::AwaitingApproval(request),
             (Self::Unknown, E::MoveRequested(requested)) => {
                 let request = TransferRequest::from(requested);
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
-            (Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_), E::Refused(_)) => {
-                Self::Closed(Closed::Refused)
+            (Self::Confirmed(payment), E::Reorganised(reorganised)) => {
+                Self::Broadcast(Box::new(payment.undone_by(reorganised)))
             }
+            (Self::Confirmed(_), E::Settled(_)) => Self::Closed(Closed::Confirmed),
+            (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => return None,
+
+            // All other states are before the first attempt.
+            (Self::Checking(request), E::Cleared(_)) => Self::AwaitingApproval(request),
             (Self::AwaitingApproval(mut request), E::Approved(_)) => {
                 request.approved_at = Some(time);
                 Self::Approved(request)
             }
             (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(Closed::Rejected),
-            (
-                Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_),
-                E::Cancelled(_),
-            ) => Self::Closed(Closed::Cancelled),
-            (Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_), E::Expired(_)) => {
-                Self::Closed(Closed::Expired)
-            }
-            (Self::Checking(_) | Self::AwaitingApproval(_) | Self::Approved(_), E::Stopped(_)) => {
-                Self::Closed(Closed::Stopped)
+            (Self::Approved(mut request), E::FeeCapRaised(raised)) => {
+                request.intent.fee_cap = raised.fee_cap;
+                Self::Approved(request)
             }
             (Self::Approved(request), E::AttemptAuthorised(current)) => {
                 Self::Signing(Box::new(Attempts::first(*request, current.clone())))
             }
+            (Self::Approved(_), E::Failed(_)) => Self::Closed(Closed::Failed),
+            (_, E::Refused(_)) => Self::Closed(Closed::Refused),
+            (_, E::Cancelled(_)) => Self::Closed(Closed::Cancelled),
+            (_, E::Expired(_)) => Self::Closed(Closed::Expired),
+            (_, E::Stopped(_)) => Self::Closed(Closed::Stopped),
+            (_, _) => return None,
+        })
+    }
+
+    /// Returns the next state of a transfer with current attempts. `None` if the log is damaged.
+    fn after_attempt(self, event: &TransferEvent) -> Option<Self> {
+        use TransferEvent as E;
+        Some(match (self, event) {
             (
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
                 E::AttemptAuthorised(current),
@@ -345,26 +248,94 @@ impl Aggregate for Transfer {
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
                 E::Confirmed(confirmed),
             ) => Self::Confirmed(Box::new(ConfirmedPayment::new(*attempts, confirmed.clone()))),
-            (Self::Confirmed(payment), E::Reorganised(reorganised)) => {
-                Self::Broadcast(Box::new(payment.undone_by(reorganised)))
-            }
-            (Self::Confirmed(_), E::Settled(_)) => Self::Closed(Closed::Confirmed),
-            (Self::Signing(_) | Self::Signed(_) | Self::Broadcast(_), E::Abandoned(_)) => {
-                Self::Closed(Closed::Abandoned)
-            }
-            (Self::Approved(_), E::Failed(_)) => Self::Closed(Closed::Failed),
+            (_, E::Abandoned(_)) => Self::Closed(Closed::Abandoned),
             // All signers that an attempt named have abstained.
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {
                 Self::Closed(Closed::Failed)
             }
-            (
-                Self::Signing(_) | Self::Signed(_) | Self::Broadcast(_),
-                E::Failed(_) | E::Lapsed(_),
-            ) => Self::Closed(Closed::Unpaid),
-            (_, event) => {
-                return Err(Corrupt { aggregate: Self::KIND, state: name, event: event.kind() });
+            (_, E::Failed(_) | E::Lapsed(_)) => Self::Closed(Closed::Unpaid),
+            (_, _) => return None,
+        })
+    }
+}
+
+fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
+    if requested.intent.amount.is_zero() {
+        return Rule::AmountInvalid.refuse("the amount must be more than zero");
+    }
+    match requested.decision.allowed() {
+        Ok(_) => Ok(vec![Requested { proposal: Some(proposal), ..requested }.into()]),
+        Err(Refusal { rule, reason }) => Ok(vec![
+            Requested { proposal: None, ..requested }.into(),
+            Refused { rule, reason }.into(),
+        ]),
+    }
+}
+
+impl Aggregate for Transfer {
+    const KIND: &'static str = "transfer";
+    type Command = Command;
+    type Event = TransferEvent;
+
+    fn decide(&self, command: Command) -> Result<Vec<TransferEvent>, Refusal> {
+        use Command as C;
+        match (self, command) {
+            (Self::Unknown, C::Request { proposal, requested }) => request(proposal, *requested),
+            (Self::Unknown, C::Move(requested)) => Ok(vec![(*requested).into()]),
+            (_, C::Request { .. } | C::Move(_)) => {
+                Rule::IdTaken.refuse("there is a transfer with this id already")
             }
-        };
+            (
+                Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
+                command,
+            ) => attempts.decide(self, command),
+            (Self::Confirmed(payment), C::Reorganise) => Ok(vec![payment.reorganise().into()]),
+            (Self::Confirmed(_), C::Settle) => Ok(vec![Settled {}.into()]),
+            (Self::Unknown | Self::Confirmed(_) | Self::Closed(_), _) => self.not_now(),
+
+            // All other states are before the first attempt.
+            (Self::Checking(_), C::Clear) => Ok(vec![Cleared {}.into()]),
+            (Self::AwaitingApproval(_), C::Approve) => Ok(vec![Approved {}.into()]),
+            (Self::AwaitingApproval(_), C::Reject) => Ok(vec![Rejected {}.into()]),
+            (Self::Approved(request), C::Authorise(attempt)) => request.first_attempt(attempt),
+            (Self::Approved(request), C::RaiseFeeCap(raised)) => attempts::raise(request, raised),
+            // There was nothing to sign yet, so nobody has to abstain.
+            (Self::Approved(_), C::Fail { reason, abstentions }) if abstentions.is_empty() => {
+                Ok(vec![Failed { reason, abstentions }.into()])
+            }
+            (
+                Self::Checking(request) | Self::AwaitingApproval(request) | Self::Approved(request),
+                C::Cancel { person },
+            ) => request.cancel(person),
+            (_, C::Refuse(refused)) => Ok(vec![refused.into()]),
+            (_, C::Expire) => Ok(vec![Expired {}.into()]),
+            (_, C::Stop(stopped)) => {
+                check_reason(&stopped.reason)?;
+                Ok(vec![stopped.into()])
+            }
+            (_, _) => self.not_now(),
+        }
+    }
+
+    fn evolve(&mut self, event: &TransferEvent, time: Timestamp) -> Result<(), Corrupt> {
+        use TransferEvent as E;
+        let corrupt = Corrupt { aggregate: Self::KIND, state: self.name(), event: event.kind() };
+        // The first events leave the transfer in its state.
+        match (self.attempts_mut(), event) {
+            (Some(attempts), E::FeeCapRaised(raised)) => {
+                attempts.request.intent.fee_cap = raised.fee_cap;
+            }
+            (Some(attempts), E::AbandonmentApproved(approved)) => {
+                attempts.abandoned_by = Some(approved.proposal);
+                // Signers refuse a cancellation whose approval has expired. Now they can sign it.
+                attempts.refused.clear();
+            }
+            (Some(attempts), E::AttemptFound(attempt)) => {
+                attempts.record_found(attempt).ok_or(corrupt)?;
+            }
+            (Some(_), _) => *self = std::mem::take(self).after_attempt(event).ok_or(corrupt)?,
+            (None, _) => *self = std::mem::take(self).after(event, time).ok_or(corrupt)?,
+        }
         Ok(())
     }
 }

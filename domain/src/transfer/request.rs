@@ -64,7 +64,7 @@ impl TransferRequest {
         if Some(person) == self.maker {
             Ok(vec![Cancelled {}.into()])
         } else {
-            Err(Refusal::new(Rule::NotTheMaker, "only its maker can cancel a transfer"))
+            Rule::NotTheMaker.refuse("only its maker can cancel a transfer")
         }
     }
 
@@ -73,10 +73,7 @@ impl TransferRequest {
         attempt: AttemptAuthorised,
     ) -> Result<Vec<TransferEvent>, Refusal> {
         if attempt.attempt != 1 {
-            return Err(Refusal::new(
-                Rule::AttemptState,
-                "the first attempt must have the number 1",
-            ));
+            return Rule::AttemptState.refuse("the first attempt must have the number 1");
         }
         check_fee(self, attempt.fee)?;
         Ok(vec![attempt.into()])

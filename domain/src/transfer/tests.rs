@@ -6,7 +6,7 @@ use crate::{
     WalletId,
     deposit::BlockRef,
     policy::{Kind, PolicyDecision, Quorum, Quorums, RuleVerdict},
-    scenario::given,
+    tests::scenario::given,
 };
 use uuid::Uuid;
 

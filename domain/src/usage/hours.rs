@@ -11,10 +11,13 @@ const HOUR_MICROS: u64 = 3_600_000_000;
 /// They saturate, but no chain has 2^128 base units.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Tally {
-    pub(super) transfers: u64,
-    pub(super) amount: Amount,
-    pub(super) value: Amount,
-    pub(super) unpriced: Amount,
+    pub transfers: u64,
+    /// In base units.
+    pub amount: Amount,
+    /// In minor units of the currency, at the price of each request.
+    pub value: Amount,
+    /// Base units of transfers without a price.
+    pub unpriced: Amount,
 }
 
 impl Tally {
@@ -24,44 +27,23 @@ impl Tally {
         Self { transfers: 1, amount, value: value.unwrap_or_default(), unpriced }
     }
 
-    pub const fn transfers(&self) -> u64 {
-        self.transfers
-    }
-
-    /// In base units.
-    pub const fn amount(&self) -> Amount {
-        self.amount
-    }
-
-    /// In minor units of the reference, at the price of each request.
-    pub const fn value(&self) -> Amount {
-        self.value
-    }
-
-    /// Base units of transfers without a price.
-    pub const fn unpriced(&self) -> Amount {
-        self.unpriced
-    }
-
     #[must_use]
     pub(super) fn plus(self, other: Self) -> Self {
-        let add = |a: Amount, b: Amount| Amount::new(a.units().saturating_add(b.units()));
         Self {
             transfers: self.transfers.saturating_add(other.transfers),
-            amount: add(self.amount, other.amount),
-            value: add(self.value, other.value),
-            unpriced: add(self.unpriced, other.unpriced),
+            amount: self.amount.saturating_add(other.amount),
+            value: self.value.saturating_add(other.value),
+            unpriced: self.unpriced.saturating_add(other.unpriced),
         }
     }
 
     #[must_use]
     fn minus(self, other: Self) -> Self {
-        let sub = |a: Amount, b: Amount| Amount::new(a.units().saturating_sub(b.units()));
         Self {
             transfers: self.transfers.saturating_sub(other.transfers),
-            amount: sub(self.amount, other.amount),
-            value: sub(self.value, other.value),
-            unpriced: sub(self.unpriced, other.unpriced),
+            amount: self.amount.saturating_sub(other.amount),
+            value: self.value.saturating_sub(other.value),
+            unpriced: self.unpriced.saturating_sub(other.unpriced),
         }
     }
 }

@@ -31,7 +31,7 @@ fn day(usage: &Usage, late: &Late, n: u128, seconds: u64) -> u64 {
     let transfer = TransferId(id(n));
     let dated = usage.within(&CountedFor::All, now, 86_400, transfer);
     let besides = late.within(&CountedFor::All, now, 86_400, usage.number(transfer));
-    dated.chain(besides).map(|(_, tally)| tally.transfers()).sum()
+    dated.chain(besides).map(|(_, tally)| tally.transfers).sum()
 }
 
 #[test]

@@ -64,7 +64,7 @@ pub struct Requested {
     pub initiator: PersonId,
     pub asset: Asset,
     pub amount: Amount,
-    /// In minor units of the reference, if there was a price.
+    /// In minor units of the currency, if there was a price.
     pub value: Option<Amount>,
 }
 

@@ -35,7 +35,7 @@ pub(super) fn requested(n: u128, time: Timestamp, amount: u128) -> Requested {
 fn amount(usage: &Usage, group: &CountedFor, window: (Timestamp, u64), transfer: u128) -> u128 {
     let (now, window_s) = window;
     let mut sums = usage.within(group, now, window_s, TransferId(id(transfer)));
-    sums.find(|(asset, _)| *asset == LTC).map_or(0, |(_, tally)| tally.amount().units())
+    sums.find(|(asset, _)| *asset == LTC).map_or(0, |(_, tally)| tally.amount.units())
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn only_transfers_before_a_counted_one_are_added_up() {
     }
     let sums: Vec<_> = usage
         .within(&CountedFor::All, at(100), HOUR, TransferId(id(3)))
-        .map(|(asset, tally)| (asset, tally.transfers()))
+        .map(|(asset, tally)| (asset, tally.transfers))
         .collect();
     assert_eq!(sums, [(ETH, 1), (LTC, 1)]);
 }
@@ -105,7 +105,7 @@ fn transfers_without_a_price_are_added_up_separately() {
     let sums: Vec<_> = usage.within(&CountedFor::All, at(100), HOUR, TransferId(id(9))).collect();
     let [(asset, tally)] = sums.as_slice() else { panic!("{sums:?}") };
     assert_eq!(*asset, LTC);
-    assert_eq!((tally.value(), tally.unpriced()), (Amount::new(500), Amount::new(7)));
+    assert_eq!((tally.value, tally.unpriced), (Amount::new(500), Amount::new(7)));
 }
 
 /// How many hours of all groups are remembered.

@@ -4,11 +4,13 @@
 //! Each address of a wallet is an account there. Clients' payments leave from the wallet's first
 //! address, and internal moves collect there what arrives at the others.
 
-use super::event::{
-    AccountNonceRaised, AccountNonceReleased, AccountNonceReserved, AccountNonceUsed,
-    AccountNoncesSkipped, FundsReceived, FundsReversed, ReservationRestored, WalletEvent,
+use super::{
+    event::{
+        AccountNoncesSkipped, BalanceReleased, BalanceReserved, BalanceSpent, FundsReceived,
+        FundsReversed, ReservationRaised, ReservationRestored, WalletEvent,
+    },
+    funds::Spent,
 };
-use super::funds::Spent;
 use crate::{AddressPath, Amount, Asset, DepositId, Refusal, Rule, Sums, TransferId};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -81,8 +83,8 @@ pub struct Reservation {
 }
 
 impl Reservation {
-    fn of(reserved: &AccountNonceReserved) -> Self {
-        let AccountNonceReserved { transfer: _, from, account_nonce, own_pays_fee, sums } =
+    fn of(reserved: &BalanceReserved) -> Self {
+        let BalanceReserved { transfer: _, from, account_nonce, own_pays_fee, sums } =
             reserved.clone();
         Self { from, account_nonce, own_pays_fee, sums }
     }
@@ -100,7 +102,7 @@ impl AssetBalance {
 
     /// What is not reserved.
     pub fn free(self) -> Amount {
-        self.amount.checked_sub(self.held).unwrap_or(Amount::ZERO)
+        self.amount.saturating_sub(self.held)
     }
 
     /// Covers first what a reorganisation took back after it was spent.
@@ -271,30 +273,23 @@ impl Balance {
     }
 
     pub(super) fn receive(&self, received: FundsReceived) -> Result<Vec<WalletEvent>, Refusal> {
-        self.total(received.asset).checked_add(received.amount).ok_or_else(|| {
-            Refusal::new(
-                Rule::AmountInvalid,
-                "the balance would be more than the ledger can hold (2^128 base units)",
-            )
-        })?;
+        if self.total(received.asset).checked_add(received.amount).is_none() {
+            let reason = "the balance would be more than the ledger can hold (2^128 base units)";
+            return Rule::AmountInvalid.refuse(reason);
+        }
         Ok(vec![received.into()])
     }
 
     pub(super) fn reverse(&self, reversed: FundsReversed) -> Result<Vec<WalletEvent>, Refusal> {
         let balance = self.at(reversed.path).of(reversed.asset);
-        balance.missing.checked_add(reversed.amount).ok_or_else(|| {
-            Refusal::new(
-                Rule::AmountInvalid,
-                "the shortfall would be more than the ledger can hold (2^128 base units)",
-            )
-        })?;
+        if balance.missing.checked_add(reversed.amount).is_none() {
+            let reason = "the shortfall would be more than the ledger can hold (2^128 base units)";
+            return Rule::AmountInvalid.refuse(reason);
+        }
         Ok(vec![reversed.into()])
     }
 
-    pub(super) fn reserve(
-        &self,
-        reserved: AccountNonceReserved,
-    ) -> Result<Vec<WalletEvent>, Refusal> {
+    pub(super) fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let wanted = Reservation::of(&reserved);
         if let Some(reservation) = self.reserved.get(&reserved.transfer) {
             if *reservation == wanted {
@@ -304,23 +299,21 @@ impl Balance {
                 Some(nonce) => format!("this transfer already has account nonce {nonce}"),
                 None => "other funds are reserved for this transfer".to_owned(),
             };
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse(reason);
         }
         let next = self.at(reserved.from).lowest_nonce();
         if reserved.account_nonce.is_some_and(|nonce| nonce != next) {
-            let reason = format!("the next account nonce is {next}");
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse(format!("the next account nonce is {next}"));
         }
         if reserved.account_nonce == Some(u64::MAX) {
-            let reason = "no transaction can have this nonce (EIP-2681)";
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse("no transaction can have this nonce (EIP-2681)");
         }
         for (asset, sum) in &reserved.sums {
             let free = self.at(wanted.payer(*asset)).of(*asset).free();
             if *sum > free {
                 let reason =
                     format!("payment and fee cap need {sum} of {asset}, but only {free} is free");
-                return Err(Refusal::new(Rule::WalletFunds, reason));
+                return Rule::WalletFunds.refuse(reason);
             }
         }
         Ok(vec![reserved.into()])
@@ -338,12 +331,12 @@ impl Balance {
         })
     }
 
-    pub(super) fn raise(&self, raised: AccountNonceRaised) -> Result<Vec<WalletEvent>, Refusal> {
+    pub(super) fn raise(&self, raised: ReservationRaised) -> Result<Vec<WalletEvent>, Refusal> {
         let reservation = self.reservation(raised.transfer)?;
         let before = |asset: &Asset| reservation.sums.get(asset).copied().unwrap_or_default();
         let is_more = raised.sums.iter().all(|(asset, sum)| *sum >= before(asset));
         if !is_more || raised.sums == reservation.sums {
-            return Err(Refusal::new(Rule::WalletReserved, "as much is already reserved"));
+            return Rule::WalletReserved.refuse("as much is already reserved");
         }
         for (asset, sum) in &raised.sums {
             let more = sum.checked_sub(before(asset));
@@ -351,7 +344,7 @@ impl Balance {
             if more.is_none_or(|more| more > free) {
                 let reason =
                     format!("{sum} of {asset} would be reserved, but only {free} more is free");
-                return Err(Refusal::new(Rule::WalletFunds, reason));
+                return Rule::WalletFunds.refuse(reason);
             }
         }
         Ok(vec![raised.into()])
@@ -375,22 +368,22 @@ impl Balance {
             E::FundsReversed(FundsReversed { path, asset, amount, .. }) => {
                 self.change(*path, *asset, |balance| balance.shrink(*amount))
             }
-            E::AccountNonceReserved(reserved) => {
+            E::BalanceReserved(reserved) => {
                 if let Some(nonce) = reserved.account_nonce {
                     self.account(reserved.from).take_nonce(nonce)?;
                 }
                 self.add_reservation(reserved.transfer, Reservation::of(reserved))
             }
-            E::AccountNonceRaised(AccountNonceRaised { transfer, sums }) => {
+            E::ReservationRaised(ReservationRaised { transfer, sums }) => {
                 let reservation = self.release(*transfer)?;
                 self.add_reservation(*transfer, Reservation { sums: sums.clone(), ..reservation })
             }
-            E::AccountNonceReleased(AccountNonceReleased { transfer }) => {
+            E::BalanceReleased(BalanceReleased { transfer }) => {
                 let reservation = self.release(*transfer)?;
                 let Some(nonce) = reservation.account_nonce else { return Some(()) };
                 self.account(reservation.from).released.insert(nonce).then_some(())
             }
-            E::AccountNonceUsed(AccountNonceUsed { transfer, spent }) => {
+            E::BalanceSpent(BalanceSpent { transfer, spent }) => {
                 let reservation = self.release(*transfer)?;
                 self.change_sums(&reservation, spent, AssetBalance::shrink)
             }
@@ -409,11 +402,11 @@ impl Balance {
             | E::RotationApproved(_)
             | E::Swept(_)
             | E::AddressDerived(_)
-            | E::CoinAdded(_)
-            | E::CoinRemoved(_)
-            | E::CoinsReserved(_)
-            | E::CoinsReleased(_)
-            | E::CoinsSpent(_) => None,
+            | E::UtxoAdded(_)
+            | E::UtxoRemoved(_)
+            | E::UtxosReserved(_)
+            | E::UtxosReleased(_)
+            | E::UtxosSpent(_) => None,
         }
     }
 }

@@ -6,46 +6,137 @@
 use super::{funds::Spent, tier::Tier};
 use crate::{
     AccountId, Address, AddressPath, Amount, Asset, DepositId, KeyId, Network, PersonId,
-    ProposalId, Sums, TransferId, WalletId, account::JournalEntry, event::events,
+    ProposalId, Sums, TextError, TransferId, WalletId, account::JournalEntry, event::events,
+    text::as_text,
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr, sync::Arc};
 
 events! {
-    WalletEvent {
-        Created = "wallet.created";
-        AddressDerived = "wallet.address-derived";
-        /// The wallet can spend another UTXO.
-        CoinAdded = "wallet.coin-added";
-        /// A reorganisation removed a UTXO.
-        CoinRemoved = "wallet.coin-removed";
-        /// UTXOs are reserved for a transfer.
-        CoinsReserved = "wallet.coins-reserved";
-        /// The transfer ended without a payment, so its UTXOs are free again.
-        CoinsReleased = "wallet.coins-released";
-        /// A final transaction has spent the transfer's UTXOs.
-        CoinsSpent = "wallet.coins-spent";
-        /// The balance grew.
-        FundsReceived = "wallet.funds-received";
-        /// A reorganisation took back part of the balance.
-        FundsReversed = "wallet.funds-reversed";
-        /// Part of the balance is reserved for a transfer, and an account nonce if the network has them.
-        AccountNonceReserved = "wallet.account-nonce-reserved";
-        /// More of the balance is reserved, because the transfer's fee cap was raised.
-        AccountNonceRaised = "wallet.account-nonce-raised";
-        /// The transfer ended without a payment, so what was reserved for it is free again.
-        AccountNonceReleased = "wallet.account-nonce-released";
-        /// A final transaction has used what was reserved, and the balance shrank.
-        AccountNonceUsed = "wallet.account-nonce-used";
-        /// Others have used nonces of the account, as a quorum confirmed. Transfers skip these.
-        AccountNoncesSkipped = "wallet.account-nonces-skipped";
-        /// A reorganisation undid the transaction that spent the reservation, so everything is
-        /// reserved again.
-        ReservationRestored = "wallet.reservation-restored";
-        /// A quorum approved that everything moves to a successor with another key.
-        RotationApproved = "wallet.rotation-approved";
-        /// A move to another wallet of ours is final. Events of the same entry change what both have.
-        Swept = "wallet.swept";
+    WalletEvent:
+
+    pub struct Created = "wallet.created" {
+        pub network: Network,
+        pub key: KeyId,
+        pub tier: Tier,
+    }
+
+    pub struct AddressDerived = "wallet.address-derived" {
+        /// In its canonical spelling.
+        pub address: Address,
+        /// How to derive it from the wallet's key.
+        pub path: AddressPath,
+        /// The account that gets deposits to this address. `None` only for change addresses.
+        pub account: Option<AccountId>,
+    }
+
+    /// The wallet can spend another UTXO.
+    pub struct UtxoAdded = "wallet.utxo-added" {
+        pub utxo: Coin,
+    }
+
+    /// A reorganisation removed a UTXO.
+    pub struct UtxoRemoved = "wallet.utxo-removed" {
+        pub outpoint: OutPoint,
+    }
+
+    /// UTXOs are reserved for a transfer.
+    pub struct UtxosReserved = "wallet.utxos-reserved" {
+        pub transfer: TransferId,
+        pub outpoints: Vec<OutPoint>,
+    }
+
+    /// The transfer ended without a payment, so its UTXOs are free again.
+    pub struct UtxosReleased = "wallet.utxos-released" {
+        pub transfer: TransferId,
+    }
+
+    /// A final transaction has spent the transfer's UTXOs.
+    pub struct UtxosSpent = "wallet.utxos-spent" {
+        pub transfer: TransferId,
+    }
+
+    /// The balance grew.
+    pub struct FundsReceived = "wallet.funds-received" {
+        pub deposit: DepositId,
+        /// The wallet's address that received them.
+        pub path: AddressPath,
+        pub asset: Asset,
+        pub amount: Amount,
+    }
+
+    /// A reorganisation took back part of the balance.
+    pub struct FundsReversed = "wallet.funds-reversed" {
+        pub deposit: DepositId,
+        /// The wallet's address that had received them.
+        pub path: AddressPath,
+        pub asset: Asset,
+        pub amount: Amount,
+    }
+
+    /// Part of the balance is reserved for a transfer, and an account nonce if the network has them.
+    pub struct BalanceReserved = "wallet.balance-reserved" {
+        pub transfer: TransferId,
+        /// The wallet's address that pays.
+        pub from: AddressPath,
+        /// `None` on networks without account nonces.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub account_nonce: Option<u64>,
+        /// Whether the wallet's own address pays the network, and `from` only the amount.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        pub own_pays_fee: bool,
+        /// Payment and fee cap, by asset.
+        pub sums: Sums,
+    }
+
+    /// More of the balance is reserved, because the transfer's fee cap was raised.
+    pub struct ReservationRaised = "wallet.reservation-raised" {
+        pub transfer: TransferId,
+        /// The new totals: payment and raised fee cap, by asset.
+        pub sums: Sums,
+    }
+
+    /// The transfer ended without a payment, so what was reserved for it is free again.
+    pub struct BalanceReleased = "wallet.balance-released" {
+        pub transfer: TransferId,
+    }
+
+    /// A final transaction has used what was reserved, and the balance shrank.
+    pub struct BalanceSpent = "wallet.balance-spent" {
+        pub transfer: TransferId,
+        /// Payment and fee, by asset.
+        pub spent: Sums,
+    }
+
+    /// Others have used nonces of the account, as a quorum confirmed. Transfers skip these.
+    pub struct AccountNoncesSkipped = "wallet.account-nonces-skipped" {
+        /// The wallet's address whose nonces they are.
+        pub from: AddressPath,
+        /// The lowest nonce that no final transaction has used.
+        pub next: u64,
+    }
+
+    /// A reorganisation undid the transaction that spent the reservation, so everything is
+    /// reserved again.
+    pub struct ReservationRestored = "wallet.reservation-restored" {
+        pub transfer: TransferId,
+        /// What the undone transaction had spent.
+        pub spent: Spent,
+    }
+
+    /// A quorum approved that everything moves to a successor with another key.
+    pub struct RotationApproved = "wallet.rotation-approved" {
+        pub rotation: Rotation,
+        pub proposal: ProposalId,
+        pub maker: PersonId,
+    }
+
+    /// A move to another wallet of ours is final. Events of the same entry change what both have.
+    pub struct Swept = "wallet.swept" {
+        pub transfer: TransferId,
+        pub asset: Asset,
+        /// From this wallet's account in the ledger to the other one's.
+        pub entries: Vec<JournalEntry>,
     }
 }
 
@@ -59,10 +150,6 @@ pub struct OutPoint {
     pub vout: u32,
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{0}` is not an outpoint: expected `<64 hex digits>:<number>`")]
-pub struct OutPointError(String);
-
 impl fmt::Display for OutPoint {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.txid, self.vout)
@@ -70,10 +157,12 @@ impl fmt::Display for OutPoint {
 }
 
 impl FromStr for OutPoint {
-    type Err = OutPointError;
+    type Err = TextError;
 
-    fn from_str(text: &str) -> Result<Self, OutPointError> {
-        let refuse = || OutPointError(text.to_owned());
+    fn from_str(text: &str) -> Result<Self, TextError> {
+        let refuse = || {
+            TextError(format!("`{text}` is not an outpoint: expected `<64 hex digits>:<number>`"))
+        };
         let (txid, vout) = text.split_once(':').ok_or_else(refuse)?;
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         let number: u32 = vout.parse().map_err(|_| refuse())?;
@@ -83,19 +172,7 @@ impl FromStr for OutPoint {
     }
 }
 
-impl TryFrom<String> for OutPoint {
-    type Error = OutPointError;
-
-    fn try_from(text: String) -> Result<Self, OutPointError> {
-        text.parse()
-    }
-}
-
-impl From<OutPoint> for String {
-    fn from(outpoint: OutPoint) -> Self {
-        outpoint.to_string()
-    }
-}
+as_text!(OutPoint);
 
 /// A UTXO that a wallet can spend.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -133,139 +210,6 @@ impl Coin {
     }
 }
 
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Created {
-    pub network: Network,
-    pub key: KeyId,
-    pub tier: Tier,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AddressDerived {
-    /// In its canonical spelling.
-    pub address: Address,
-    /// How to derive it from the wallet's key.
-    pub path: AddressPath,
-    /// The account that gets deposits to this address. `None` only for change addresses.
-    pub account: Option<AccountId>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoinAdded {
-    pub coin: Coin,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoinRemoved {
-    pub outpoint: OutPoint,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoinsReserved {
-    pub transfer: TransferId,
-    pub outpoints: Vec<OutPoint>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoinsReleased {
-    pub transfer: TransferId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct CoinsSpent {
-    pub transfer: TransferId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct FundsReceived {
-    pub deposit: DepositId,
-    /// The wallet's address that received them.
-    pub path: AddressPath,
-    pub asset: Asset,
-    pub amount: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct FundsReversed {
-    pub deposit: DepositId,
-    /// The wallet's address that had received them.
-    pub path: AddressPath,
-    pub asset: Asset,
-    pub amount: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AccountNonceReserved {
-    pub transfer: TransferId,
-    /// The wallet's address that pays.
-    pub from: AddressPath,
-    /// `None` on networks without account nonces.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub account_nonce: Option<u64>,
-    /// Whether the wallet's own address pays the network, and `from` only the amount.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub own_pays_fee: bool,
-    /// Payment and fee cap, by asset.
-    pub sums: Sums,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AccountNonceRaised {
-    pub transfer: TransferId,
-    /// The new totals: payment and raised fee cap, by asset.
-    pub sums: Sums,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AccountNonceReleased {
-    pub transfer: TransferId,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AccountNonceUsed {
-    pub transfer: TransferId,
-    /// Payment and fee, by asset.
-    pub spent: Sums,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct AccountNoncesSkipped {
-    /// The wallet's address whose nonces they are.
-    pub from: AddressPath,
-    /// The lowest nonce that no final transaction has used.
-    pub next: u64,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct ReservationRestored {
-    pub transfer: TransferId,
-    /// What the undone transaction had spent.
-    pub spent: Spent,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct RotationApproved {
-    pub rotation: Rotation,
-    pub proposal: ProposalId,
-    pub maker: PersonId,
-}
-
 /// Where everything in a wallet goes, and who pays for it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -280,13 +224,4 @@ pub struct Rotation {
     pub fee_cap: Amount,
     /// The highest cost of all sweeps together, in base units of the native asset.
     pub fee_total: Amount,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Swept {
-    pub transfer: TransferId,
-    pub asset: Asset,
-    /// From this wallet's account in the ledger to the other one's.
-    pub entries: Vec<JournalEntry>,
 }

@@ -121,7 +121,7 @@ impl FreeCoins {
             }
         };
         if let Some(internal) = request.internal.as_ref().filter(|_| request.is_automatic()) {
-            let requested_coins = internal.coins.iter().filter_map(|outpoint| self.get(outpoint));
+            let requested_coins = internal.utxos.iter().filter_map(|outpoint| self.get(outpoint));
             requested_coins.for_each(choose);
             return Ok(chosen);
         }
@@ -136,7 +136,7 @@ impl FreeCoins {
             let covering =
                 coins.largest_first.iter().take(MAX_INPUTS).take_while(|(Reverse(amount), _)| {
                     let is_needed = sum < max_amount;
-                    sum = sum.checked_add(*amount).unwrap_or(Amount::new(u128::MAX));
+                    sum = sum.saturating_add(*amount);
                     is_needed
                 });
             let count = covering.count().saturating_add(EXTRA_COINS);

@@ -1,12 +1,14 @@
 //! What a wallet can spend: UTXOs on networks with outputs, and balances on networks with accounts,
 //! some of which have account nonces. Nothing is reserved for two transfers.
 
-use super::balance::{Balance, Reservation};
-use super::event::{
-    AccountNonceReleased, AccountNonceUsed, Coin, CoinAdded, CoinRemoved, CoinsReleased,
-    CoinsReserved, CoinsSpent, OutPoint, ReservationRestored, WalletEvent,
+use super::{
+    balance::{Balance, Reservation},
+    event::{
+        BalanceReleased, BalanceSpent, Coin, OutPoint, ReservationRestored, UtxoAdded, UtxoRemoved,
+        UtxosReleased, UtxosReserved, UtxosSpent, WalletEvent,
+    },
+    free_coins::FreeCoins,
 };
-use super::free_coins::FreeCoins;
 use crate::{
     Address, Amount, Asset, FundsModel, Refusal, Rule, Spends, Sums, TransferId,
     transfer::TransferRequest,
@@ -51,7 +53,7 @@ pub enum SingleUse {
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Spent {
-    Coins(Vec<Coin>),
+    Utxos(Vec<Coin>),
     /// Part of the balance, and an account nonce if the network has them.
     Nonce(Reservation),
 }
@@ -61,18 +63,17 @@ pub(crate) fn tokens_in<'a>(coins: impl Iterator<Item = &'a Coin>) -> Sums {
     let mut sums = Sums::new();
     for (asset, amount) in coins.flat_map(|coin| &coin.tokens) {
         let sum = sums.entry(*asset).or_default();
-        *sum = sum.checked_add(*amount).unwrap_or(Amount::new(u128::MAX));
+        *sum = sum.saturating_add(*amount);
     }
     sums
 }
 
 impl Funds {
     pub(super) fn of(model: FundsModel) -> Self {
-        match model {
-            FundsModel::Outputs => Self::Coins(Coins::default()),
-            FundsModel::Nonces | FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
-                Self::Balance(Balance::default())
-            }
+        if model.has_utxos() {
+            Self::Coins(Coins::default())
+        } else {
+            Self::Balance(Balance::default())
         }
     }
 
@@ -105,9 +106,7 @@ impl Funds {
     pub fn coins(&self) -> Result<&Coins, Refusal> {
         match self {
             Self::Coins(coins) => Ok(coins),
-            Self::Balance(_) => {
-                Err(Refusal::new(Rule::WalletState, "this wallet's network has no UTXOs"))
-            }
+            Self::Balance(_) => Rule::WalletState.refuse("this wallet's network has no UTXOs"),
         }
     }
 
@@ -115,9 +114,7 @@ impl Funds {
     pub fn balance(&self) -> Result<&Balance, Refusal> {
         match self {
             Self::Balance(balance) => Ok(balance),
-            Self::Coins(_) => {
-                Err(Refusal::new(Rule::WalletState, "this wallet's network has no accounts"))
-            }
+            Self::Coins(_) => Rule::WalletState.refuse("this wallet's network has no accounts"),
         }
     }
 
@@ -149,7 +146,7 @@ impl Funds {
                 let reserved = coins.reserved.values().flatten();
                 let on_chain = reserved.filter(|(outpoint, _)| !coins.gone.contains(*outpoint));
                 on_chain.fold(coins.free.sum(asset), |sum, (_, coin)| {
-                    sum.checked_add(coin.of(asset)).unwrap_or(Amount::new(u128::MAX))
+                    sum.saturating_add(coin.of(asset))
                 })
             }
             Self::Balance(balance) => balance.total(asset),
@@ -191,7 +188,7 @@ impl Funds {
     pub fn spends(&self, transfer: TransferId) -> Result<Spends, Refusal> {
         match self {
             Self::Coins(coins) => {
-                Ok(Spends::Coins(coins.reservation(transfer)?.keys().cloned().collect()))
+                Ok(Spends::Utxos(coins.reservation(transfer)?.keys().cloned().collect()))
             }
             Self::Balance(balance) => {
                 let reservation = balance.reservation(transfer)?;
@@ -212,7 +209,7 @@ impl Funds {
         match self {
             Self::Coins(coins) => {
                 let reservation = coins.reserved.get(&transfer)?;
-                Some(Spent::Coins(reservation.values().cloned().collect()))
+                Some(Spent::Utxos(reservation.values().cloned().collect()))
             }
             Self::Balance(balance) => balance.reserved.get(&transfer).cloned().map(Spent::Nonce),
         }
@@ -230,11 +227,11 @@ impl Funds {
         match self {
             Self::Coins(coins) => {
                 coins.reservation(transfer)?;
-                Ok(vec![CoinsReleased { transfer }.into()])
+                Ok(vec![UtxosReleased { transfer }.into()])
             }
             Self::Balance(balance) => {
                 balance.reservation(transfer)?;
-                Ok(vec![AccountNonceReleased { transfer }.into()])
+                Ok(vec![BalanceReleased { transfer }.into()])
             }
         }
     }
@@ -248,11 +245,11 @@ impl Funds {
         match self {
             Self::Coins(coins) => {
                 coins.reservation(transfer)?;
-                Ok(vec![CoinsSpent { transfer }.into()])
+                Ok(vec![UtxosSpent { transfer }.into()])
             }
             Self::Balance(balance) => {
                 balance.reservation(transfer)?;
-                Ok(vec![AccountNonceUsed { transfer, spent }.into()])
+                Ok(vec![BalanceSpent { transfer, spent }.into()])
             }
         }
     }
@@ -264,28 +261,23 @@ impl Funds {
         transfer: TransferId,
         lost: &[OutPoint],
     ) -> Result<Vec<WalletEvent>, Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(Rule::WalletReserved, reason));
         match self {
             Self::Coins(coins) => {
                 let reservation = coins.reservation(transfer)?;
                 if lost.is_empty()
                     || lost.iter().any(|outpoint| !reservation.contains_key(outpoint))
                 {
-                    return refuse(
+                    return Rule::WalletReserved.refuse(
                         "name the UTXOs that are reserved for this transfer and that others have \
                          spent",
                     );
                 }
                 let distinct: BTreeSet<_> = lost.iter().cloned().collect();
-                let mut events = Vec::new();
-                for outpoint in distinct {
-                    events.extend(coins.remove(outpoint)?);
-                }
-                events.push(CoinsReleased { transfer }.into());
-                Ok(events)
+                let removed = distinct.into_iter().flat_map(|outpoint| coins.remove(outpoint));
+                Ok(removed.chain([UtxosReleased { transfer }.into()]).collect())
             }
             Self::Balance(_) if !lost.is_empty() => {
-                refuse("name no UTXOs: this wallet's network has none")
+                Rule::WalletReserved.refuse("name no UTXOs: this wallet's network has none")
             }
             Self::Balance(_) => self.spend(transfer, Sums::new()),
         }
@@ -315,27 +307,26 @@ impl Coins {
     pub(super) fn add(&self, coin: Coin) -> Result<Vec<WalletEvent>, Refusal> {
         if self.contains(&coin.outpoint) {
             let reason = format!("the wallet already has the UTXO {}", coin.outpoint);
-            return Err(Refusal::new(Rule::WalletState, reason));
+            return Rule::WalletState.refuse(reason);
         }
         if !self.free.has_room_for(&coin) {
             let reason = "the UTXOs would be more than the ledger can hold (2^128 base units)";
-            return Err(Refusal::new(Rule::AmountInvalid, reason));
+            return Rule::AmountInvalid.refuse(reason);
         }
-        Ok(vec![CoinAdded { coin }.into()])
+        Ok(vec![UtxoAdded { utxo: coin }.into()])
     }
 
     /// Also removes UTXOs that are reserved or spent, because their transaction can't confirm
     /// without them.
-    #[expect(clippy::unnecessary_wraps, reason = "all commands on funds answer alike")]
-    pub(super) fn remove(&self, outpoint: OutPoint) -> Result<Vec<WalletEvent>, Refusal> {
+    pub(super) fn remove(&self, outpoint: OutPoint) -> Vec<WalletEvent> {
         if self.gone.contains(&outpoint) {
-            Ok(Vec::new())
+            Vec::new()
         } else {
-            Ok(vec![CoinRemoved { outpoint }.into()])
+            vec![UtxoRemoved { outpoint }.into()]
         }
     }
 
-    pub(super) fn reserve(&self, reserved: CoinsReserved) -> Result<Vec<WalletEvent>, Refusal> {
+    pub(super) fn reserve(&self, reserved: UtxosReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let wanted: BTreeSet<_> = reserved.outpoints.iter().collect();
         if let Some(reservation) = self.reserved.get(&reserved.transfer) {
             if reservation.keys().collect::<BTreeSet<_>>() == wanted {
@@ -343,19 +334,13 @@ impl Coins {
             }
             let reason = "other UTXOs are reserved for this transfer: each attempt must spend the \
                            same";
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse(reason);
         }
         if wanted.is_empty() || wanted.len() != reserved.outpoints.len() {
-            return Err(Refusal::new(
-                Rule::WalletReserved,
-                "name at least one UTXO, and none twice",
-            ));
+            return Rule::WalletReserved.refuse("name at least one UTXO, and none twice");
         }
         if let Some(taken) = wanted.iter().find(|outpoint| !self.free.contains_key(**outpoint)) {
-            return Err(Refusal::new(
-                Rule::WalletReserved,
-                format!("the UTXO {taken} is not free"),
-            ));
+            return Rule::WalletReserved.refuse(format!("the UTXO {taken} is not free"));
         }
         Ok(vec![reserved.into()])
     }
@@ -363,25 +348,25 @@ impl Coins {
     fn evolve(&mut self, event: &WalletEvent) -> Option<()> {
         use WalletEvent as E;
         match event {
-            E::CoinAdded(CoinAdded { coin }) => {
+            E::UtxoAdded(UtxoAdded { utxo: coin }) => {
                 // The chain has it again, but it is still reserved or spent, so it isn't free.
                 if self.gone.remove(&coin.outpoint) {
                     return Some(());
                 }
                 self.free.insert(coin.clone())
             }
-            E::CoinRemoved(CoinRemoved { outpoint }) => {
+            E::UtxoRemoved(UtxoRemoved { outpoint }) => {
                 let was_free = self.free.remove(outpoint).is_some();
                 (was_free || self.gone.insert(outpoint.clone())).then_some(())
             }
-            E::CoinsReserved(CoinsReserved { transfer, outpoints }) => {
+            E::UtxosReserved(UtxosReserved { transfer, outpoints }) => {
                 let mut reservation = BTreeMap::new();
                 for outpoint in outpoints {
                     reservation.insert(outpoint.clone(), self.free.remove(outpoint)?);
                 }
                 self.reserved.insert(*transfer, reservation).is_none().then_some(())
             }
-            E::CoinsReleased(CoinsReleased { transfer }) => {
+            E::UtxosReleased(UtxosReleased { transfer }) => {
                 for (outpoint, coin) in self.reserved.remove(transfer)? {
                     // What the chain lacks by now isn't free. If the chain has it again, it is added anew.
                     if !self.gone.remove(&outpoint) {
@@ -390,9 +375,9 @@ impl Coins {
                 }
                 Some(())
             }
-            E::CoinsSpent(CoinsSpent { transfer }) => self.reserved.remove(transfer).map(drop),
+            E::UtxosSpent(UtxosSpent { transfer }) => self.reserved.remove(transfer).map(drop),
             E::ReservationRestored(ReservationRestored { transfer, spent }) => {
-                let Spent::Coins(coins) = spent else { return None };
+                let Spent::Utxos(coins) = spent else { return None };
                 let reservation = coins.iter().map(|coin| (coin.outpoint.clone(), coin.clone()));
                 self.reserved.insert(*transfer, reservation.collect()).is_none().then_some(())
             }
@@ -402,10 +387,10 @@ impl Coins {
             | E::AddressDerived(_)
             | E::FundsReceived(_)
             | E::FundsReversed(_)
-            | E::AccountNonceReserved(_)
-            | E::AccountNonceRaised(_)
-            | E::AccountNonceReleased(_)
-            | E::AccountNonceUsed(_)
+            | E::BalanceReserved(_)
+            | E::ReservationRaised(_)
+            | E::BalanceReleased(_)
+            | E::BalanceSpent(_)
             | E::AccountNoncesSkipped(_) => None,
         }
     }

@@ -11,12 +11,7 @@ mod tier;
 
 pub use addresses::Addresses;
 pub use balance::{AssetBalance, Balance, ChainAccount, Reservation};
-pub use event::{
-    AccountNonceRaised, AccountNonceReleased, AccountNonceReserved, AccountNonceUsed,
-    AccountNoncesSkipped, AddressDerived, Coin, CoinAdded, CoinRemoved, CoinsReleased,
-    CoinsReserved, CoinsSpent, Created, FundsReceived, FundsReversed, OutPoint, OutPointError,
-    ReservationRestored, Rotation, RotationApproved, Swept, WalletEvent,
-};
+pub use event::*;
 pub use free_coins::FreeCoins;
 pub(crate) use funds::tokens_in;
 pub use funds::{Coins, Funds, SingleUse, Spent};
@@ -64,15 +59,15 @@ pub enum Command {
     /// A reorganisation removed a UTXO.
     RemoveCoin(OutPoint),
     /// Repeating it for the same UTXOs changes nothing.
-    ReserveCoins(CoinsReserved),
+    ReserveCoins(UtxosReserved),
     Receive(FundsReceived),
     /// A reorganisation took back part of the balance.
     Reverse(FundsReversed),
     /// Reserves part of the balance, and an account nonce if the network has them. Repeating it
     /// changes nothing.
-    ReserveNonce(AccountNonceReserved),
+    ReserveNonce(BalanceReserved),
     /// Reserves more of the balance.
-    RaiseNonce(AccountNonceRaised),
+    RaiseNonce(ReservationRaised),
     /// The transfer ended before anybody could have signed, so its reservation is free again.
     Release {
         transfer: TransferId,
@@ -101,6 +96,8 @@ pub enum Command {
 }
 
 impl Wallet {
+    pub(crate) const UNKNOWN: Self = Self(None);
+
     /// Refuses if there is no such wallet.
     pub fn holding(&self) -> Result<&Holding, Refusal> {
         self.0.as_ref().ok_or_else(|| Refusal::new(Rule::WalletState, "there is no such wallet"))
@@ -173,33 +170,27 @@ impl Holding {
 
     /// Refuses if the wallet was rotated, because its successor must be used.
     pub fn check_not_rotated(&self) -> Result<(), Refusal> {
-        if self.rotation.is_some() { self.refuse_rotated() } else { Ok(()) }
-    }
-
-    fn refuse_rotated<T>(&self) -> Result<T, Refusal> {
-        let to = self.rotation.as_ref().map(|approved| approved.rotation.successor);
-        let reason = format!(
-            "the wallet was rotated: its successor is wallet {}",
-            to.map_or_else(String::new, |id| id.to_string())
-        );
-        Err(Refusal::new(Rule::WalletRotated, reason))
+        let Some(approved) = &self.rotation else { return Ok(()) };
+        let successor = approved.rotation.successor;
+        let reason = format!("the wallet was rotated: its successor is wallet {successor}");
+        Rule::WalletRotated.refuse(reason)
     }
 
     /// Another rotation to the same successor can let sweeps cost more. Another successor is
     /// refused, because people were told of the first one.
     fn rotate(&self, approved: RotationApproved) -> Result<Vec<WalletEvent>, Refusal> {
-        let successor = approved.rotation.successor;
-        match &self.rotation {
-            Some(rotated) if rotated.rotation.successor != successor => self.refuse_rotated(),
-            Some(rotated) if rotated.rotation == approved.rotation => Err(Refusal::new(
-                Rule::WalletRotated,
-                "the wallet is already rotated on exactly these terms",
-            )),
-            Some(_) | None => Ok(vec![approved.into()]),
+        let earlier = self.rotation.as_ref().map(|earlier| earlier.rotation);
+        if earlier == Some(approved.rotation) {
+            let reason = "the wallet is already rotated on exactly these terms";
+            return Rule::WalletRotated.refuse(reason);
         }
+        if earlier.is_some_and(|earlier| earlier.successor != approved.rotation.successor) {
+            self.check_not_rotated()?;
+        }
+        Ok(vec![approved.into()])
     }
 
-    fn reserve(&self, reserved: AccountNonceReserved) -> Result<Vec<WalletEvent>, Refusal> {
+    fn reserve(&self, reserved: BalanceReserved) -> Result<Vec<WalletEvent>, Refusal> {
         let balance = self.funds.balance()?;
         let network = self.network;
         let has_nonces = network.funds() == FundsModel::Nonces;
@@ -209,11 +200,11 @@ impl Holding {
             } else {
                 format!("transactions on {network} have no account nonces")
             };
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse(reason);
         }
         if has_nonces && reserved.own_pays_fee {
             let reason = format!("on {network} the sender of a transaction pays its fee");
-            return Err(Refusal::new(Rule::WalletReserved, reason));
+            return Rule::WalletReserved.refuse(reason);
         }
         balance.reserve(reserved)
     }
@@ -221,28 +212,28 @@ impl Holding {
     fn derive(&self, derived: AddressDerived) -> Result<Vec<WalletEvent>, Refusal> {
         let AddressPath { branch, index } = derived.path;
         let is_deposit = matches!(branch, Branch::Deposit);
-        if is_deposit && self.rotation.is_some() {
-            return self.refuse_rotated();
+        if is_deposit {
+            self.check_not_rotated()?;
         }
         if is_deposit != derived.account.is_some() {
             let reason = "deposit addresses belong to an account, change addresses to none";
-            return Err(Refusal::new(Rule::AddressState, reason));
+            return Rule::AddressState.refuse(reason);
         }
-        if !is_deposit && self.network.funds() != FundsModel::Outputs {
+        if !is_deposit && !self.network.funds().has_utxos() {
             let reason = format!(
                 "transactions on {} have no change, so they need no change address",
                 self.network
             );
-            return Err(Refusal::new(Rule::AddressState, reason));
+            return Rule::AddressState.refuse(reason);
         }
         let next = self.addresses.next_index(branch);
         if self.addresses.contains_key(&derived.address) || index != next {
             let reason = format!("the next address must be a new one, with index {next}");
-            return Err(Refusal::new(Rule::AddressState, reason));
+            return Rule::AddressState.refuse(reason);
         }
         // From 2^31 on, BIP 32 has only hardened children, whose public keys can't be derived.
         if index >= 1 << 31 {
-            return Err(Refusal::new(Rule::AddressState, "the branch has no further addresses"));
+            return Rule::AddressState.refuse("the branch has no further addresses");
         }
         Ok(vec![derived.into()])
     }
@@ -256,12 +247,10 @@ impl Aggregate for Wallet {
     fn decide(&self, command: Command) -> Result<Vec<WalletEvent>, Refusal> {
         match command {
             Command::Create(created) if self.0.is_none() => Ok(vec![created.into()]),
-            Command::Create(_) => {
-                Err(Refusal::new(Rule::IdTaken, "there is a wallet with this id already"))
-            }
+            Command::Create(_) => Rule::IdTaken.refuse("there is a wallet with this id already"),
             Command::Derive(derived) => self.holding()?.derive(derived),
             Command::AddCoin(coin) => self.holding()?.funds.coins()?.add(coin),
-            Command::RemoveCoin(outpoint) => self.holding()?.funds.coins()?.remove(outpoint),
+            Command::RemoveCoin(outpoint) => Ok(self.holding()?.funds.coins()?.remove(outpoint)),
             Command::ReserveCoins(reserved) => self.holding()?.funds.coins()?.reserve(reserved),
             Command::Receive(received) => self.holding()?.funds.balance()?.receive(received),
             Command::Reverse(reversed) => self.holding()?.funds.balance()?.reverse(reversed),
@@ -300,10 +289,8 @@ impl Aggregate for Wallet {
             }
             (Some(holding), WalletEvent::AddressDerived(derived)) => {
                 let address = DerivedAddress { path: derived.path, account: derived.account };
-                match holding.addresses.insert(derived.address.clone(), address) {
-                    None => Ok(()),
-                    Some(_) => Err(corrupt()),
-                }
+                let earlier = holding.addresses.insert(derived.address.clone(), address);
+                earlier.map_or(Ok(()), |_| Err(corrupt()))
             }
             (Some(holding), WalletEvent::RotationApproved(approved)) => {
                 holding.rotation = Some(approved.clone());

@@ -1,7 +1,7 @@
 //! Tests of a single wallet. `tests/ledger` tests decisions that involve several aggregates.
 
 use super::*;
-use crate::{DepositId, scenario::given};
+use crate::{DepositId, tests::scenario::given};
 use uuid::Uuid;
 
 const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
@@ -28,7 +28,7 @@ fn coin(n: u8) -> Coin {
 }
 
 fn added(n: u8) -> WalletEvent {
-    CoinAdded { coin: coin(n) }.into()
+    UtxoAdded { utxo: coin(n) }.into()
 }
 
 /// The history of a wallet with UTXOs.
@@ -41,22 +41,22 @@ fn balance(history: impl IntoIterator<Item = WalletEvent>) -> Vec<WalletEvent> {
     std::iter::once(created(Network::ETHEREUM_DEV)).chain(history).collect()
 }
 
-fn reserve(n: u128, outpoints: &[u8]) -> CoinsReserved {
+fn reserve(n: u128, outpoints: &[u8]) -> UtxosReserved {
     let outpoints = outpoints.iter().map(|n| outpoint(*n)).collect();
-    CoinsReserved { transfer: transfer(n), outpoints }
+    UtxosReserved { transfer: transfer(n), outpoints }
 }
 
-fn nonce(n: u128, account_nonce: u64, units: u128) -> AccountNonceReserved {
+fn nonce(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
     let transfer = transfer(n);
     let from = AddressPath::OWN;
     let account_nonce = Some(account_nonce);
     let sums = wei(units);
-    AccountNonceReserved { transfer, from, account_nonce, own_pays_fee: false, sums }
+    BalanceReserved { transfer, from, account_nonce, own_pays_fee: false, sums }
 }
 
 /// At a client's address.
-fn elsewhere(n: u128, account_nonce: u64, units: u128) -> AccountNonceReserved {
-    AccountNonceReserved { from: AddressPath::deposit(1), ..nonce(n, account_nonce, units) }
+fn elsewhere(n: u128, account_nonce: u64, units: u128) -> BalanceReserved {
+    BalanceReserved { from: AddressPath::deposit(1), ..nonce(n, account_nonce, units) }
 }
 
 fn of_asset(asset: Asset, units: u128) -> FundsReceived {
@@ -174,11 +174,11 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
     let spend = |n| Command::Spend { transfer: transfer(n), spent: Sums::new() };
     let released = given::<Wallet>(history.clone())
         .when(release(1))
-        .then([CoinsReleased { transfer: transfer(1) }.into()]);
+        .then([UtxosReleased { transfer: transfer(1) }.into()]);
     assert!(released.decide(Command::ReserveCoins(reserve(2, &[1]))).is_ok());
     let over = given::<Wallet>(history.clone())
         .when(spend(1))
-        .then([CoinsSpent { transfer: transfer(1) }.into()]);
+        .then([UtxosSpent { transfer: transfer(1) }.into()]);
     let again = over.decide(Command::ReserveCoins(reserve(2, &[1])));
     assert_eq!(again.map_err(|refusal| refusal.rule), Err(Rule::WalletReserved));
     given::<Wallet>(history.clone()).when(release(2)).then_refused(Rule::WalletReserved);
@@ -187,12 +187,12 @@ fn only_the_reserving_transfer_can_release_or_spend_utxos() {
 
 #[test]
 fn a_release_does_not_free_a_utxo_that_a_reorganisation_removed() {
-    let removed = || WalletEvent::from(CoinRemoved { outpoint: outpoint(1) });
+    let removed = || WalletEvent::from(UtxoRemoved { outpoint: outpoint(1) });
     let history = coins([added(1), reserve(1, &[1]).into(), removed()]);
     given::<Wallet>(history.clone()).when(Command::RemoveCoin(outpoint(1))).then_nothing();
     let wallet = given::<Wallet>(history)
         .when(Command::Release { transfer: transfer(1) })
-        .then([CoinsReleased { transfer: transfer(1) }.into()]);
+        .then([UtxosReleased { transfer: transfer(1) }.into()]);
     assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[1]))).is_err());
 }
 
@@ -213,7 +213,7 @@ fn account_nonces_are_taken_in_order_and_once() {
 
 #[test]
 fn a_released_nonce_is_taken_first() {
-    let released = AccountNonceReleased { transfer: transfer(1) };
+    let released = BalanceReleased { transfer: transfer(1) };
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
     let ask = |nonce_| Command::ReserveNonce(nonce(3, nonce_, 60));
@@ -234,7 +234,7 @@ fn left(wallet: &Wallet) -> (u128, u128, u64) {
 fn the_balance_shrinks_by_what_the_chain_took() {
     let history = balance([received(100), nonce(1, 0, 40).into()]);
     for spent in [30, 41] {
-        let used = AccountNonceUsed { transfer: transfer(1), spent: wei(spent) };
+        let used = BalanceSpent { transfer: transfer(1), spent: wei(spent) };
         let spend = Command::Spend { transfer: transfer(1), spent: wei(spent) };
         let wallet = given::<Wallet>(history.clone()).when(spend).then([used.into()]);
         assert_eq!(left(&wallet), (100 - spent, 0, 1));
@@ -243,7 +243,7 @@ fn the_balance_shrinks_by_what_the_chain_took() {
 
 #[test]
 fn nonces_that_others_have_used_are_skipped() {
-    let released = AccountNonceReleased { transfer: transfer(1) };
+    let released = BalanceReleased { transfer: transfer(1) };
     let history =
         balance([received(100), nonce(1, 0, 40).into(), nonce(2, 1, 40).into(), released.into()]);
     let of_own = |next| AccountNoncesSkipped { from: AddressPath::OWN, next };
@@ -273,13 +273,13 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
     for wrong in [vec![], vec![3], vec![1, 3]] {
         given::<Wallet>(history.clone()).when(lose(&wrong)).then_refused(Rule::WalletReserved);
     }
-    let removed = CoinRemoved { outpoint: outpoint(1) };
-    let released = CoinsReleased { transfer: transfer(1) };
+    let removed = UtxoRemoved { outpoint: outpoint(1) };
+    let released = UtxosReleased { transfer: transfer(1) };
     let wallet = given::<Wallet>(history).when(lose(&[1])).then([removed.into(), released.into()]);
     assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[1]))).is_err());
     assert!(wallet.decide(Command::ReserveCoins(reserve(2, &[2]))).is_ok());
     let history = balance([received(100), nonce(1, 0, 40).into()]);
-    let used = AccountNonceUsed { transfer: transfer(1), spent: Sums::new() };
+    let used = BalanceSpent { transfer: transfer(1), spent: Sums::new() };
     let wallet = given::<Wallet>(history).when(lose(&[])).then([used.into()]);
     assert_eq!(left(&wallet), (100, 0, 1), "the nonce is not given back");
 }
@@ -287,15 +287,15 @@ fn reserved_utxos_that_others_have_spent_are_gone() {
 #[test]
 fn a_reorganisation_restores_the_reservation_of_a_transaction() {
     let restore = |spent| ReservationRestored { transfer: transfer(1), spent };
-    let coins_spent = CoinsSpent { transfer: transfer(1) };
+    let coins_spent = UtxosSpent { transfer: transfer(1) };
     let history = coins([added(1), reserve(1, &[1]).into(), coins_spent.into()]);
-    let restored = restore(Spent::Coins(vec![coin(1)]));
+    let restored = restore(Spent::Utxos(vec![coin(1)]));
     let wallet = given::<Wallet>(history)
         .when(Command::Restore(restored.clone()))
         .then([restored.clone().into()]);
     assert_eq!(wallet.decide(Command::ReserveCoins(reserve(1, &[1]))), Ok(vec![]));
     given::<Wallet>(balance([])).cannot_be_followed_by(restored);
-    let used = AccountNonceUsed { transfer: transfer(1), spent: wei(30) };
+    let used = BalanceSpent { transfer: transfer(1), spent: wei(30) };
     let history = balance([received(100), nonce(1, 0, 40).into(), used.into()]);
     let from = AddressPath::OWN;
     let account_nonce = Some(0);
@@ -318,9 +318,9 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
     let transfer = transfer(1);
     let account_nonce = None;
     let reserved =
-        AccountNonceReserved { transfer, from: client, account_nonce, own_pays_fee: true, sums };
-    let numbered = AccountNonceReserved { account_nonce: Some(0), ..reserved.clone() };
-    let alone = AccountNonceReserved { own_pays_fee: false, ..reserved.clone() };
+        BalanceReserved { transfer, from: client, account_nonce, own_pays_fee: true, sums };
+    let numbered = BalanceReserved { account_nonce: Some(0), ..reserved.clone() };
+    let alone = BalanceReserved { own_pays_fee: false, ..reserved.clone() };
     for (wrong, rule) in [(numbered, Rule::WalletReserved), (alone, Rule::WalletFunds)] {
         given::<Wallet>(history.clone()).when(Command::ReserveNonce(wrong)).then_refused(rule);
     }
@@ -333,7 +333,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
     };
     assert_eq!(free(&wallet), [70, 0]);
     let spent = Sums::from([(usdc, Amount::new(50)), (sol, Amount::new(20))]);
-    let spent = AccountNonceUsed { transfer, spent };
+    let spent = BalanceSpent { transfer, spent };
     let command = Command::Spend { transfer, spent: spent.spent.clone() };
     let mut after = wallet.clone();
     assert_eq!(wallet.decide(command), Ok(vec![spent.clone().into()]));
@@ -345,7 +345,7 @@ fn the_own_address_can_pay_the_fee_for_the_token_of_a_client() {
 fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     let usdc: Asset = "ethereum-dev/usdc".parse().expect("an asset");
     let both = |token, fee| Sums::from([(usdc, Amount::new(token)), (ETH, Amount::new(fee))]);
-    let reserve = |sums| AccountNonceReserved { sums, ..nonce(1, 0, 0) };
+    let reserve = |sums| BalanceReserved { sums, ..nonce(1, 0, 0) };
     let history = balance([received(100), of_asset(usdc, 50).into()]);
     for too_much in [both(51, 10), both(50, 101)] {
         given::<Wallet>(history.clone())
@@ -358,7 +358,7 @@ fn a_token_and_its_fee_are_reserved_together_but_spent_apart() {
     assert_eq!(left(&wallet), (60, 40, 1));
     let spent = both(50, 30);
     let history = history.into_iter().chain([reserved.into()]).collect::<Vec<_>>();
-    let used = AccountNonceUsed { transfer: transfer(1), spent: spent.clone() };
+    let used = BalanceSpent { transfer: transfer(1), spent: spent.clone() };
     let command = Command::Spend { transfer: transfer(1), spent };
     let wallet = given::<Wallet>(history).when(command).then([used.into()]);
     assert_eq!(left(&wallet), (70, 0, 1));
@@ -371,7 +371,7 @@ fn a_utxo_counts_with_each_of_its_assets() {
     let ada = Network::CARDANO.native_asset();
     let usdx = "cardano/usdx".parse().expect("an asset");
     let tokens = Sums::from([(usdx, Amount::new(7))]);
-    let with_tokens = CoinAdded { coin: Coin { tokens, ..coin(1) } };
+    let with_tokens = UtxoAdded { utxo: Coin { tokens, ..coin(1) } };
     let mut wallet = Wallet::default();
     for event in [created(Network::CARDANO), with_tokens.into(), added(2)] {
         wallet.evolve(&event, Timestamp::EPOCH).expect("it fits");

@@ -5,32 +5,19 @@ use crate::{
     KeyId, Refusal, Rule, SignerId, State,
     charter::CharterInForce,
     key::{ActiveKey, Ceremony, Key, KeyRequest},
+    text::named_enum,
 };
-use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 
-/// How far a wallet's key is from networks, from the warmest to the coldest.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Tier {
-    /// Connected signers sign as soon as the quorum has approved.
-    Hot,
-    /// Neither the holders of hot wallets' keys nor devices that don't read the log can sign alone.
-    Warm,
-    /// Neither connected machines nor devices that don't read the log can sign alone.
-    Cold,
-}
-
-impl Tier {
-    pub const ALL: [Self; 3] = [Self::Hot, Self::Warm, Self::Cold];
-
-    /// The name in events and statements.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Hot => "hot",
-            Self::Warm => "warm",
-            Self::Cold => "cold",
-        }
+named_enum! {
+    /// How far a wallet's key is from networks, from the warmest to the coldest.
+    pub enum Tier {
+        /// Connected signers sign as soon as the quorum has approved.
+        Hot = "hot",
+        /// Neither the holders of hot wallets' keys nor devices that don't read the log can sign alone.
+        Warm = "warm",
+        /// Neither connected machines nor devices that don't read the log can sign alone.
+        Cold = "cold",
     }
 }
 
@@ -100,7 +87,7 @@ impl Holders {
              are enough: {remedy}",
             tier.name()
         );
-        Err(Refusal::new(Rule::WalletTier, reason))
+        Rule::WalletTier.refuse(reason)
     }
 
     /// How many witnesses any two checkpoints must have in common before this key is used
@@ -134,92 +121,23 @@ impl State {
     /// [`CharterInForce::cosignatures`] turns it into a number of cosignatures. For a key that nobody can
     /// use, no checkpoint is enough.
     pub fn overlap(&self, key: KeyId) -> u16 {
-        // The overlap doesn't depend on them.
-        let no_hot_signers = BTreeSet::new();
-        let overlap =
-            self.charter.in_force().ok().zip(self.keys.get(&key)).and_then(|(charter, key)| {
-                let (needed, signers, blind) = match key {
-                    Key::Requested(KeyRequest { plan, cosigners, .. })
-                    | Key::Ceremony(Ceremony { plan, cosigners, .. }) => {
-                        (plan.threshold, plan.participants.iter().copied().collect(), cosigners)
-                    }
-                    Key::Active(active) | Key::Quarantined(active) => {
-                        (active.plan.threshold, active.all_signers(), &active.cosigners)
-                    }
-                    Key::Unknown | Key::Failed => return None,
-                };
-                let holders = Holders::new(charter, needed, blind.len(), &signers, &no_hot_signers);
-                u16::try_from(holders.overlap(charter.witnesses())).ok()
-            });
-        overlap.unwrap_or(u16::MAX)
+        let Ok(charter) = self.charter.in_force() else { return u16::MAX };
+        let (needed, signers, blind) = match self.key(key) {
+            Key::Requested(KeyRequest { plan, cosigners, .. })
+            | Key::Ceremony(Ceremony { plan, cosigners, .. }) => {
+                (plan.threshold, plan.participants.iter().copied().collect(), cosigners)
+            }
+            Key::Active(active) | Key::Quarantined(active) => {
+                (active.plan.threshold, active.all_signers(), &active.cosigners)
+            }
+            Key::Unknown | Key::Failed => return u16::MAX,
+        };
+        // The overlap doesn't depend on which signers are hot.
+        let holders = Holders::new(charter, needed, blind.len(), &signers, &BTreeSet::new());
+        u16::try_from(holders.overlap(charter.witnesses())).unwrap_or(u16::MAX)
     }
 }
 
 #[cfg(test)]
 #[expect(clippy::arithmetic_side_effects, reason = "tests: their numbers are small")]
-mod tests {
-    use super::*;
-
-    fn holders(needed: usize, connected: usize, blind: usize, offline: usize) -> Holders {
-        let all = connected + blind + offline;
-        Holders { needed, all, connected, blind, also_hot: connected }
-    }
-
-    #[test]
-    fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
-        for (holders, tier) in [
-            (holders(2, 3, 0, 0), Tier::Hot),
-            (holders(2, 1, 0, 2), Tier::Cold),
-            (holders(2, 2, 0, 1), Tier::Hot),
-            (holders(3, 1, 1, 3), Tier::Cold),
-            (holders(3, 2, 2, 1), Tier::Cold),
-            (holders(2, 0, 2, 1), Tier::Hot),
-            (holders(1, 0, 0, 1), Tier::Cold),
-            (holders(1, 1, 0, 0), Tier::Hot),
-            (Holders { also_hot: 1, ..holders(2, 3, 0, 0) }, Tier::Warm),
-            (Holders { also_hot: 1, ..holders(2, 2, 2, 0) }, Tier::Hot),
-        ] {
-            assert_eq!(holders.coldest(), tier, "{holders:?}");
-            for claimed in Tier::ALL {
-                assert_eq!(
-                    holders.check(claimed).is_ok(),
-                    claimed <= tier,
-                    "{holders:?} as {claimed:?}"
-                );
-            }
-        }
-    }
-
-    #[test]
-    fn a_refusal_names_the_numbers_and_a_solution() {
-        let refused = holders(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
-        assert_eq!(refused.rule, Rule::WalletTier);
-        assert_eq!(
-            refused.reason,
-            "the wallet can't be cold: 2 of 3 participants are connected, and 2 signatures are \
-             enough: make one of them an offline signer"
-        );
-    }
-
-    /// Tries every way to split malicious parties between witnesses and participants. Connected
-    /// signers are both.
-    #[test]
-    fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
-        for all in 1..=7 {
-            for needed in 1..=all {
-                for connected in 0..all {
-                    let holders = holders(needed, connected, 0, all - connected);
-                    for witnesses in connected..=connected + 4 {
-                        let overlap = holders.overlap(witnesses);
-                        // Honest participants sign on one history only, so two histories need
-                        // this many malicious ones.
-                        let participants = (2 * needed).saturating_sub(all);
-                        let counted_twice = connected.min(participants).min(overlap);
-                        let malicious = overlap + participants - counted_twice;
-                        assert!(malicious >= needed, "{holders:?}");
-                    }
-                }
-            }
-        }
-    }
-}
+mod tests;

@@ -34,7 +34,7 @@ fn attempts_are_numbered_and_all_spend_the_same() {
     let Funds::Coins(coins) = &book.state.wallets[&LTC_WALLET].holding().unwrap().funds else {
         unreachable!()
     };
-    let other = Spends::Coins(coins.free.keys().take(1).cloned().collect());
+    let other = Spends::Utxos(coins.free.keys().take(1).cloned().collect());
     book.refused(
         Command::AuthoriseAttempt { transfer, attempt, spends: other },
         Rule::WalletReserved,
@@ -95,11 +95,11 @@ fn a_coin_or_account_nonce_is_set_aside_once() {
     let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(5, 1) else {
         unreachable!()
     };
-    for spends in [Spends::Coins(vec![]), Spends::AccountNonce(0)] {
+    for spends in [Spends::Utxos(vec![]), Spends::AccountNonce(0)] {
         let attempt = attempt.clone();
         let command = Command::AuthoriseAttempt { transfer, attempt, spends: spends.clone() };
         let rule = match spends {
-            Spends::Coins(_) => Rule::WalletReserved,
+            Spends::Utxos(_) => Rule::WalletReserved,
             Spends::AccountNonce(_) | Spends::Balance { .. } => Rule::WalletState,
         };
         book.refused(command, rule);
@@ -216,7 +216,7 @@ fn a_failed_transfer_gives_everything_back() {
         }
         book.put(book.fail(n)).unwrap();
         assert_eq!(status(&book, n), "failed");
-        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "burnt");
+        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "voided");
         assert!(book.authorised(n, 1).is_err());
         book.refused(book.attempt(n, 1), Rule::TransferState);
     }

@@ -41,16 +41,19 @@ pub(crate) fn entry(
     command: &Command,
     events: &[(Stream, Event)],
 ) -> Recorded {
-    let payload = Recorded::payload(command, events).unwrap();
+    entry_with_payload(before, time, &Recorded::payload(command, events).unwrap())
+}
+
+pub(crate) fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) -> Recorded {
     let entry = EntryRef {
         position: before.position.next().unwrap(),
         time,
         actor: "somebody",
-        payload_root: Payload::parse(&payload).unwrap().root(),
+        payload_root: Payload::parse(payload).unwrap().root(),
         prev: before.leaf,
     };
     let leaf = leaf_hash(&entry.encode().unwrap());
-    Recorded::read(&entry, leaf, &payload).unwrap()
+    Recorded::read(&entry, leaf, payload).unwrap()
 }
 
 impl Book {
@@ -144,7 +147,7 @@ impl Book {
             rules: vec![
                 rule("permitted", Demand::Permit),
                 rule("two-agree", Approvals { require: quorum(2, "board") }),
-                rule("fee", FeeCap { asset, most: Amount::new(10_000) }),
+                rule("fee", FeeCap { asset, max: Amount::new(10_000) }),
             ],
             confirmations: [(network, 1)].into(),
             ..policy()
@@ -391,7 +394,7 @@ impl Book {
         let wallet = request.map_or(LTC_WALLET, |request| request.intent.wallet);
         let Holding { network, funds, .. } = self.state.wallets[&wallet].holding().unwrap();
         let spends = match funds {
-            Funds::Coins(coins) => Spends::Coins(match coins.reserved.get(&transfer) {
+            Funds::Coins(coins) => Spends::Utxos(match coins.reserved.get(&transfer) {
                 Some(mine) => mine.keys().cloned().collect(),
                 None => coins.free.keys().take(1).cloned().collect(),
             }),

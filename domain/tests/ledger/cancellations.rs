@@ -46,7 +46,7 @@ fn spend(book: &Book, n: u8, transaction: String) -> Command {
     let Command::AuthoriseAttempt { transfer, attempt, .. } = book.attempt(n, 1) else {
         unreachable!()
     };
-    let spends = Spends::Coins(vec![OutPoint { txid: transaction.into(), vout: 0 }]);
+    let spends = Spends::Utxos(vec![OutPoint { txid: transaction.into(), vout: 0 }]);
     Command::AuthoriseAttempt { transfer, attempt, spends }
 }
 

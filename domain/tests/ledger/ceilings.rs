@@ -1,6 +1,6 @@
 //! Ceilings of wallets: what is above one goes to a colder wallet, which refills a wallet that runs low.
 //!
-//! A ceiling has three amounts. A wallet with more than `most` gives away all but `keep`, and nobody
+//! A ceiling has three amounts. A wallet with more than `max` gives away all but `keep`, and nobody
 //! need approve that. Below `low`, the server asks for a refill up to `keep`, which a quorum must
 //! approve. `WALLET` is the colder wallet.
 
@@ -29,7 +29,7 @@ const COLD_KEY: KeyId = KeyId(Uuid::from_u128(0xd0));
 
 /// A hot wallet with three UTXOs of 600 000, and a cold one with one of 2 000 000. The hot one has this
 /// ceiling.
-fn book_with_ceiling([most, keep, low]: [u128; 3]) -> Book {
+fn book_with_ceiling([max, keep, low]: [u128; 3]) -> Book {
     let book = institution(&[], |charter| {
         let first_signer = charter.signers[0].clone();
         let offline = |n| Enrolment {
@@ -52,8 +52,8 @@ fn book_with_ceiling([most, keep, low]: [u128; 3]) -> Book {
     book.put(Command::SeeDeposit { deposit, seen }).unwrap();
     book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
-        let [most, keep, low] = [most, keep, low].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, most, keep, low, colder: WALLET };
+        let [max, keep, low] = [max, keep, low].map(Amount::new);
+        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WALLET };
         let only = |wallet| Scope { wallets: [wallet].into(), ..Scope::default() };
         let check = Check::TravelRule;
         for (id, scope, demand) in [
@@ -87,7 +87,7 @@ fn excess(book: &Book, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
     let holding = book.state.wallets[&LTC_WALLET].holding().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
-    let internal = Move { from: AddressPath::OWN, to: WALLET, rotation: None, coins };
+    let internal = Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins };
     MoveRequested { intent, internal }
 }
 
@@ -103,7 +103,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     ] {
         book.refused(Command::RequestMove(wrong), Rule::InternalMove);
     }
-    let spends = Spends::Coins(right.internal.coins.clone());
+    let spends = Spends::Utxos(right.internal.utxos.clone());
     book.put(Command::RequestMove(right)).unwrap();
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
@@ -137,9 +137,9 @@ fn a_stolen_server_cannot_empty_a_wallet_with_parallel_moves() {
     let mut book = book_with_ceiling([1_000_000, 600_000, 0]);
     book.put(Command::RequestMove(excess(&book, 1, 1_000_000, 2))).unwrap();
     let whole = excess(&book, 2, 500_000, 3);
-    let last = whole.internal.coins.last().cloned().into_iter().collect();
+    let last = whole.internal.utxos.last().cloned().into_iter().collect();
     let second =
-        MoveRequested { internal: Move { coins: last, ..whole.internal.clone() }, ..whole };
+        MoveRequested { internal: Move { utxos: last, ..whole.internal.clone() }, ..whole };
     book.refused(Command::RequestMove(second), Rule::InternalMove);
 }
 
@@ -165,7 +165,7 @@ pub(crate) fn refilled() -> Book {
 fn approve(book: &mut Book, n: u8) {
     book.approve(transfer_proposal(n), &[ANN, BEN]);
     let holding = book.state.wallets[&WALLET].holding().unwrap();
-    let spends = Spends::Coins(holding.funds.coins().unwrap().free.keys().cloned().collect());
+    let spends = Spends::Utxos(holding.funds.coins().unwrap().free.keys().cloned().collect());
     let signers = vec![signer(1), signer(5), signer(6)];
     let attempt = AttemptAuthorised { key: COLD_KEY, signers, ..attempt_of(LTC_WALLET, 1) };
     book.put(Command::AuthoriseAttempt { transfer: transfer(n), attempt, spends }).unwrap();
@@ -231,8 +231,8 @@ fn a_token_can_have_a_ceiling_on_a_network_with_accounts() {
         book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
     }
     admit(&mut book, "board");
-    let [most, keep, low] = [1_000_000, 600_000, 0].map(Amount::new);
-    let ceiling = WalletCeiling { asset: usdc(), most, keep, low, colder: WALLET };
+    let [max, keep, low] = [1_000_000, 600_000, 0].map(Amount::new);
+    let ceiling = WalletCeiling { asset: usdc(), max, keep, low, colder: WALLET };
     enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
         let scope = Scope { wallets: [ETH_WALLET].into(), ..Scope::default() };
         let demand = Demand::WalletCeiling(ceiling);

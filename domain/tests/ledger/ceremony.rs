@@ -129,7 +129,7 @@ fn a_ceremony_that_fails_burns_its_approvals() {
     let fail = Command::FailCeremony { key: FROST_KEY, reason: "a signer is gone".to_owned() };
     book.put(fail.clone()).unwrap();
     assert_eq!(book.state.keys[&FROST_KEY], Key::Failed);
-    assert_eq!(book.state.proposals[&PROPOSAL].name(), "burnt");
+    assert_eq!(book.state.proposals[&PROPOSAL].name(), "voided");
     book.refused(fail, Rule::KeyState);
 }
 

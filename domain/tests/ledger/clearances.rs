@@ -286,6 +286,15 @@ fn the_compliance_server_and_its_officers_sign_whole_texts() {
     same_text("approve-clearance.v1.txt", &book.statement(proposal_id(1), BEN, Answer::Approve));
 }
 
+/// A log in which an officer agrees to clear a transfer.
+pub(crate) fn cleared_by_officers() -> Book {
+    let mut book = book_with_travel_rule();
+    book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
+    book.put(by_hand(&book, 1, about(1))).unwrap();
+    book.approve(proposal_id(1), &[BEN]);
+    book
+}
+
 fn by_hand(book: &Book, n: u128, about: About) -> Command {
     ask_officers(book, n, about, Check::TravelRule)
 }

@@ -54,28 +54,28 @@ fn active(class: &str, review_by: Timestamp) -> ClientStatus {
     ClientStatus::Active { class: label(class), review_by }
 }
 
-fn by_officer(standing: ClientStatus) -> Command {
+fn by_officer(status: ClientStatus) -> Command {
     let author = Author::Officer(COM);
-    Command::SetClientStatus(ClientStatusSet { client: CLIENT, standing, record: None, author })
+    Command::SetClientStatus(ClientStatusSet { client: CLIENT, status, record: None, author })
 }
 
-fn by_server(book: &Book, standing: ClientStatus) -> Command {
+fn by_server(book: &Book, status: ClientStatus) -> Command {
     let author = |signature| Author::Server(Signed { machine: SERVER, at: book.now, signature });
     let set =
-        ClientStatusSet { client: CLIENT, standing, record: None, author: author(no_signature()) };
-    let signature = sign(&key_of(SERVER.0), &statement::standing(LOG, &set));
+        ClientStatusSet { client: CLIENT, status, record: None, author: author(no_signature()) };
+    let signature = sign(&key_of(SERVER.0), &statement::client_status(LOG, &set));
     Command::SetClientStatus(ClientStatusSet { author: author(signature), ..set })
 }
 
-fn ask(book: &mut Book, n: u128, standing: ClientStatus) {
+fn ask(book: &mut Book, n: u128, status: ClientStatus) {
     let subject =
-        SetClientStatus { clients: [CLIENT].into(), standing, record: Digest([7; 32]) }.into();
+        SetClientStatus { clients: [CLIENT].into(), status, record: Digest([7; 32]) }.into();
     book.put(ask_by_compliance(book, n, subject)).unwrap();
 }
 
-/// Two officers give the client this standing.
-fn set(book: &mut Book, n: u128, standing: ClientStatus) {
-    ask(book, n, standing);
+/// Two officers give the client this status.
+fn set(book: &mut Book, n: u128, status: ClientStatus) {
+    ask(book, n, status);
     book.approve(proposal_id(n), &[ANN, BEN]);
 }
 
@@ -129,9 +129,9 @@ fn clients_who_left_are_read_one_after_the_other() {
     let [last, first, second, third] = [(1, 30), (2, 10), (3, 20), (4, 20)]
         .map(|(n, seconds)| (ClientId(Uuid::from_u128(n)), at(seconds)));
     for (client, since) in [last, first, second, third] {
-        let standing = ClientStatus::Closed { since };
+        let status = ClientStatus::Closed { since };
         let author = Author::Officer(OLA);
-        let set = ClientStatusSet { client, standing, record: None, author };
+        let set = ClientStatusSet { client, status, record: None, author };
         clients.evolve(&set.into(), since).unwrap();
     }
     let mut read = Vec::new();
@@ -143,16 +143,16 @@ fn clients_who_left_are_read_one_after_the_other() {
 }
 
 #[test]
-fn one_officer_can_only_make_a_standing_stricter() {
+fn one_officer_can_only_make_a_status_stricter() {
     let mut book = admitted();
     let near = book.now.plus_seconds(DAY_S);
     let far = book.now.plus_seconds(200 * DAY_S);
     for wrong in [active("professional", far), ClientStatus::Closed { since: book.now }] {
-        book.refused(by_officer(wrong), Rule::ClientStanding);
+        book.refused(by_officer(wrong), Rule::ClientStatus);
     }
     book.put(by_officer(active("basic", near))).unwrap();
-    book.refused(by_officer(active("professional", near)), Rule::ClientStanding);
-    book.refused(by_officer(active("unheard-of", near)), Rule::ClientStanding);
+    book.refused(by_officer(active("professional", near)), Rule::ClientStatus);
+    book.refused(by_officer(active("unheard-of", near)), Rule::ClientStatus);
 }
 
 #[test]
@@ -161,13 +161,13 @@ fn compliance_only_gives_new_clients_the_lowest_class() {
     let review_by = book.now.plus_seconds(DAY_S);
     let too_late = review_by.plus_seconds(1);
     for wrong in [active("professional", review_by), active("basic", too_late)] {
-        book.refused(by_server(&book, wrong), Rule::ClientStanding);
+        book.refused(by_server(&book, wrong), Rule::ClientStatus);
     }
     let admit = by_server(&book, active("basic", review_by));
     let count = book.put(admit.clone()).unwrap().len();
     assert_eq!((count, book.put(admit)), (1, Ok(Vec::new())), "it is repeated");
     book.wait(60);
-    book.refused(by_server(&book, active("basic", too_late)), Rule::ClientStanding);
+    book.refused(by_server(&book, active("basic", too_late)), Rule::ClientStatus);
 }
 
 #[test]
@@ -175,8 +175,8 @@ fn a_rule_can_apply_to_a_class_of_clients() {
     let mut book = book_with_client_classes();
     let mut policy = standing_policy(&book);
     policy.version += 1;
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
-    let demand = Demand::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, most });
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_000) };
+    let demand = Demand::Velocity(Velocity { window_s: DAY_S, per: LimitPer::Client, max });
     let scope = Scope { classes: [label("basic")].into(), ..Scope::default() };
     policy.rules.push(PolicyRule { id: label("basic-limit"), scope, demand });
     book.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
@@ -256,7 +256,7 @@ fn people_review_an_answer_that_the_policy_does_not_name() {
 }
 
 #[test]
-fn officers_sign_which_clients_get_which_standing() {
+fn officers_sign_which_clients_get_which_status() {
     let mut book = book_with_client_classes();
     let review_by = book.now.plus_seconds(DAY_S);
     ask(&mut book, 1, active("basic", review_by));
@@ -266,7 +266,7 @@ fn officers_sign_which_clients_get_which_standing() {
     );
     let many = 0..=u128::try_from(MAX_CLIENTS).unwrap();
     let clients = many.map(|n| ClientId(Uuid::from_u128(n))).collect();
-    let standing = active("basic", review_by);
-    let subject = SetClientStatus { clients, standing, record: Digest([7; 32]) }.into();
-    book.refused(ask_by_compliance(&book, 2, subject), Rule::ClientStanding);
+    let status = active("basic", review_by);
+    let subject = SetClientStatus { clients, status, record: Digest([7; 32]) }.into();
+    book.refused(ask_by_compliance(&book, 2, subject), Rule::ClientStatus);
 }

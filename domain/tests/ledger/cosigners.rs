@@ -308,7 +308,7 @@ fn an_attempt_names_as_many_signers_as_the_cosigners_need() {
     // One signer, and the outside cosigner.
     book.put(attempt(&book, 1, &[signer(2)])).unwrap();
     assert_eq!(book.authorised(1, 1), Ok(()));
-    let Command::AuthoriseAttempt { spends: Spends::Coins(coins), .. } = book.attempt(1, 2) else {
+    let Command::AuthoriseAttempt { spends: Spends::Utxos(coins), .. } = book.attempt(1, 2) else {
         unreachable!()
     };
     assert_eq!(coins.len(), 1);

@@ -220,7 +220,7 @@ fn utxo_with_token(change: impl FnOnce(&mut Policy)) -> (Book, [DepositId; 2]) {
     let mut book = Book::founded();
     enact(&mut book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = "native:ab".parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(usdx, token);
         policy.confirmations.insert(network, 1);
         change(policy);

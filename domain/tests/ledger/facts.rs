@@ -31,7 +31,7 @@ fn a_price_is_signed_by_the_policys_source() {
     let later = book.now.plus_seconds(1);
     let forged = Quoted { minor_units: Amount::new(1), ..quoted(later, 9_200) };
     book.refused(Command::QuotePrice(forged), Rule::PriceInvalid);
-    let other = Quoted { reference: label("eur"), ..quoted(later, 9_200) };
+    let other = Quoted { currency: label("eur"), ..quoted(later, 9_200) };
     book.refused(Command::QuotePrice(other), Rule::PriceInvalid);
     let tomorrow = quoted(book.now.plus_seconds(86_400), 9_200);
     book.refused(Command::QuotePrice(tomorrow), Rule::PriceInvalid);

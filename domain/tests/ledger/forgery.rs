@@ -174,7 +174,11 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
         let elsewhere = if *stream == Stream::Prices { Stream::Lists } else { Stream::Prices };
         others.push(with(&[(elsewhere, event.clone())]));
         let fields = serde_json::from_slice(&event.encode().unwrap()).unwrap();
-        for (_, changed) in changes(&fields, "") {
+        for (path, changed) in changes(&fields, "") {
+            // Nobody can even read an entry with a later edition, as a test in `golden.rs` shows.
+            if path.ends_with("edition") && changed["charter"]["edition"].as_u64() > Some(1) {
+                continue;
+            }
             let changed = Event::decode(event.kind(), changed.to_string().as_bytes());
             let changed = changed.ok().filter(|changed| changed != event);
             others.extend(changed.map(|changed| with(&[(*stream, changed)])));

@@ -209,7 +209,7 @@ fn name_of(command: &Command) -> String {
 }
 
 /// Writes a missing file if STRONGROOM_NEW_GOLDEN is set, and never changes an existing one.
-fn write_new(name: &str, bytes: &[u8]) {
+pub(crate) fn write_new(name: &str, bytes: &[u8]) {
     if std::env::var_os("STRONGROOM_NEW_GOLDEN").is_some() && !golden(name).exists() {
         fs::write(golden(name), bytes).unwrap();
     }
@@ -320,6 +320,19 @@ fn a_map_that_names_a_key_twice_is_refused() {
     assert_ne!(text, twice);
     let read = read(&payload("charter.policy-changed", twice.as_bytes()));
     assert_eq!(read, Err(Unreadable::Spelling));
+}
+
+#[test]
+fn the_entry_that_begins_an_unknown_edition_is_unreadable() {
+    let text = String::from_utf8(stored("charter.founded")).unwrap();
+    let founded = text.replacen("\"edition\":1", "\"edition\":99", 1);
+    let proposal = "00000000-0000-0000-0000-00000000a001";
+    let changed =
+        format!(r#"{{"proposal":"{proposal}","change":{{"change-edition":{{"edition":99}}}}}}"#);
+    for (kind, fields) in [("charter.founded", founded), ("charter.people-changed", changed)] {
+        let error = read(&payload(kind, fields.as_bytes())).unwrap_err();
+        assert!(error.to_string().contains("needs release 99.0"), "{error}");
+    }
 }
 
 fn json() -> impl Strategy<Value = Value> {

@@ -435,7 +435,7 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
         };
         assert_eq!(can_answer(&book, CAT), None);
         book.put(book.answer(transfer_proposal(1), CAT, before)).unwrap();
-        assert_eq!(can_answer(&book, CAT), Some(Rule::ApproverSpoke));
+        assert_eq!(can_answer(&book, CAT), Some(Rule::AlreadyAnswered));
         replace_key(&mut book, 1);
         assert_eq!(can_answer(&book, CAT), None, "the old answer doesn't count");
         assert_eq!(can_answer(&book, MAKER), Some(Rule::MakerChecker));
@@ -448,7 +448,7 @@ fn an_approver_answers_again_after_their_key_was_replaced() {
             evidence: assertion(3, &text, ORIGIN),
         };
         book.put(again.clone()).unwrap();
-        book.refused(again, Rule::ApproverSpoke);
+        book.refused(again, Rule::AlreadyAnswered);
         book.approve(transfer_proposal(1), &[BEN]);
         book.put(book.attempt(1, 1)).unwrap();
         assert_eq!(book.authorised(1, 1), Ok(()));
@@ -487,7 +487,7 @@ fn a_proposal_ends_at_once_if_too_few_can_still_approve_it() {
         book.refused(expire(), Rule::ProposalExpiry);
         change(&mut book, 1, PeopleChange::Remove { person: DAN });
         book.put(expire()).unwrap();
-        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "burnt");
+        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(book.state.transfers[&transfer(1)].name(), "expired");
         assert!(book.state.accounts[&LTC_ACCOUNT].claim().unwrap().holds.is_empty());
     }
@@ -546,7 +546,7 @@ fn a_policy_that_follows_an_older_one_cannot_come_into_force() {
     book.refused(late, Rule::PolicyInvalid);
     book.wait(DELAY_S);
     book.put(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "burnt");
+    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
     assert!(charter_in_force(&book).policy.destinations.is_empty());
 }
 
@@ -558,7 +558,7 @@ fn a_policy_whose_approvers_have_left_cannot_come_into_force() {
     change(&mut book, 2, PeopleChange::Remove { person: DAN });
     book.wait(DELAY_S);
     book.put(Command::EnactPolicy { proposal: proposal_id(1) }).unwrap();
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "burnt");
+    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
     assert_eq!(charter_in_force(&book).policy.version, 1);
 }
 
@@ -665,4 +665,21 @@ fn a_payment_is_bound_to_its_statement() {
         book.state.transfers[&transfer(1)].request().unwrap().intent.amount,
         Amount::new(1_000)
     );
+}
+
+#[test]
+fn an_edition_is_never_taken_back() {
+    let book = Book::with_officers();
+    refused(&book, PeopleChange::ChangeEdition { edition: 0 }, Rule::Edition);
+    refused(&book, PeopleChange::ChangeEdition { edition: 1 }, Rule::Edition);
+}
+
+/// So a release that doesn't know the edition can be installed again while people decide about it.
+#[test]
+fn an_unknown_edition_can_be_proposed_but_not_begun() {
+    let mut book = Book::with_officers();
+    let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
+    book.put(people(&book, 1, &PeopleChange::ChangeEdition { edition })).unwrap();
+    book.approve(proposal_id(1), &[ANN]);
+    book.refused(book.answer(proposal_id(1), BEN, Answer::Approve), Rule::Edition);
 }

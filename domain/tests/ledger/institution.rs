@@ -36,7 +36,7 @@ pub(crate) fn price_key() -> SigningKey {
 
 pub(crate) fn policy_with_delays() -> Policy {
     let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(WAITS_ABOVE) });
-    let fee = |asset| Demand::FeeCap(FeeCap { asset, most: Amount::new(10_000) });
+    let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
     Policy {
         rules: vec![
             rule("permitted", Demand::Permit),
@@ -51,7 +51,7 @@ pub(crate) fn policy_with_delays() -> Policy {
         ],
         prices: Some(PriceSource {
             key: public(&price_key()),
-            reference: label("usd"),
+            currency: label("usd"),
             max_age_s: 3_600,
         }),
         ..policy()
@@ -146,10 +146,10 @@ pub(crate) fn name_requested(person: PersonId, account: AccountId, reason: &str)
 /// A price, signed by the policy's source.
 pub(crate) fn quoted(at: Timestamp, minor_units: u128) -> Quoted {
     let minor_units = Amount::new(minor_units);
-    let quote = Quote { asset: LTC, reference: label("usd"), minor_units, at };
+    let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
     let signature = sign(&price_key(), &statement::price(&quote));
-    let Quote { asset, reference, minor_units, at } = quote;
-    Quoted { asset, reference, minor_units, at, signature }
+    let Quote { asset, currency, minor_units, at } = quote;
+    Quoted { asset, currency, minor_units, at, signature }
 }
 
 /// A difference: the chain has `chain`, and the log 10.
@@ -158,7 +158,7 @@ pub(crate) fn balance_difference(n: u128, chain: u128) -> DifferenceFound {
     let chain = Amount::new(chain);
     DifferenceFound {
         difference: DifferenceId(Uuid::from_u128(n)),
-        what: DifferenceKind::Balance {
+        kind: DifferenceKind::Balance {
             wallet: LTC_WALLET,
             asset: LTC,
             ledger,
@@ -177,7 +177,7 @@ pub(crate) fn surplus(book: &Book, n: u128, more: u128) -> DifferenceFound {
     let chain = Amount::new(ledger.units() + more);
     let address = Some(crate::commands::eth_address());
     let block = block(9);
-    let what =
+    let kind =
         DifferenceKind::Balance { wallet: ETH_WALLET, asset: ETH, ledger, chain, address, block };
-    DifferenceFound { what, ..balance_difference(n, 15) }
+    DifferenceFound { kind, ..balance_difference(n, 15) }
 }

@@ -38,15 +38,15 @@ fn admitting() -> Book {
 fn admit(book: &mut Book, group: &str) {
     enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc721:{CONTRACT}").parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(collection(), token);
         let mut add = |id, demand| {
             let scope = Scope { assets: [collection()].into(), ..Scope::default() };
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
         };
         add("two-agree-bayc", Approvals { require: quorum(2, group) }.into());
-        let most = VelocityLimit::Amount { asset: collection(), units: Amount::new(2) };
-        add("bayc-a-day", Velocity { window_s: 86_400, per: LimitPer::All, most }.into());
+        let max = VelocityLimit::Amount { asset: collection(), units: Amount::new(2) };
+        add("bayc-a-day", Velocity { window_s: 86_400, per: LimitPer::All, max }.into());
     });
 }
 

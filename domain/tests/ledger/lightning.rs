@@ -44,7 +44,7 @@ const NODE: WalletId = WalletId(Uuid::from_u128(0xb4));
 const NODE_KEY: KeyId = KeyId(Uuid::from_u128(0xb5));
 
 /// The node's Bitcoin address.
-const FILLS: &str = "bcrt1qnode";
+const FUNDING: &str = "bcrt1qnode";
 const EXCHANGE: &str = "bcrt1qexchange";
 const PEER: &str = "03peer";
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
@@ -106,7 +106,7 @@ fn book_with_empty_node() -> Book {
 fn rule_the_node(book: &mut Book) {
     enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         for (network, to, name) in [
-            (BTC.network(), FILLS, "own-node"),
+            (BTC.network(), FUNDING, "own-node"),
             (BTC.network(), EXCHANGE, "exchange-btc"),
             (LIGHTNING, Address::ANY, "anybody"),
         ] {
@@ -115,8 +115,8 @@ fn rule_the_node(book: &mut Book) {
             policy.destinations.push(Destination { network, address, label });
         }
         policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
-        let [most, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: BTC, most, keep, low, colder: VAULT };
+        let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
+        let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: VAULT };
         let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(10_000_000) };
         let everything = Scope::default;
         for (id, scope, demand) in [
@@ -128,7 +128,7 @@ fn rule_the_node(book: &mut Book) {
             (
                 "fee-btc",
                 everything(),
-                Demand::FeeCap(FeeCap { asset: BTC, most: Amount::new(10_000) }),
+                Demand::FeeCap(FeeCap { asset: BTC, max: Amount::new(10_000) }),
             ),
             (
                 "node-ceiling",
@@ -138,12 +138,12 @@ fn rule_the_node(book: &mut Book) {
             (
                 "a-day",
                 Scope { networks: [LIGHTNING].into(), ..everything() },
-                Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, most: a_day }),
+                Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
             ),
         ] {
             policy.rules.push(PolicyRule { id: label(id), scope, demand });
         }
-        let node = OwnNode { fills: address(FILLS), peers: [address(PEER)].into() };
+        let node = OwnNode { funding: address(FUNDING), peers: [address(PEER)].into() };
         let cap = Amount::new(1_000);
         let per_day = Amount::new(2_000);
         policy.upkeep.insert(LIGHTNING, Upkeep { account: HOUSE, cap, per_day, node: Some(node) });
@@ -198,7 +198,7 @@ fn invoiced(book: &Book, n: u8, valid_s: u64) -> Intent {
 /// Opens a channel, or closes one if `to` is a channel.
 fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
-    let internal = Move { from: AddressPath::OWN, to: NODE, rotation: None, coins: Vec::new() };
+    let internal = Move { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new() };
     MoveRequested { intent, internal }
 }
 
@@ -214,7 +214,7 @@ fn authorise(book: &mut Book, n: u8) {
     let wallet = book.state.transfers[&transfer].request().unwrap().intent.wallet;
     let holding = book.state.wallets[&wallet].holding().unwrap();
     let spends = match &holding.funds {
-        Funds::Coins(coins) => Spends::Coins(coins.free.keys().cloned().collect()),
+        Funds::Coins(coins) => Spends::Utxos(coins.free.keys().cloned().collect()),
         Funds::Balance(_) => Spends::Balance { own_pays_fee: false },
     };
     let key = holding.key;
@@ -234,7 +234,7 @@ fn carry_out(book: &mut Book, n: u8, paid: u128, change: Option<u128>) {
 /// The same institution, which has paid 400 000 to its node.
 fn paid_to_node() -> Book {
     let mut book = book_with_empty_node();
-    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FILLS, 400_000))).unwrap();
+    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FUNDING, 400_000))).unwrap();
     book.approve(transfer_proposal(1), &[ANN, BEN]);
     carry_out(&mut book, 1, 400_000, Some(899_600));
     book
@@ -271,12 +271,12 @@ fn node_has(book: &Book) -> u128 {
 fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
     let mut book = book_with_empty_node();
     for (account, amount) in [(HOUSE, CEILING + 1), (PAYER, 1_000)] {
-        let refill = ask(&book, 1, pays(1, account, VAULT, FILLS, amount));
+        let refill = ask(&book, 1, pays(1, account, VAULT, FUNDING, amount));
         book.refused(refill, Rule::OwnNode);
     }
-    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FILLS, CEILING))).unwrap();
+    book.put(ask(&book, 1, pays(1, HOUSE, VAULT, FUNDING, CEILING))).unwrap();
     let mut book = refilled();
-    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FILLS, amount));
+    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
     book.refused(too_much, Rule::OwnNode);
@@ -307,20 +307,20 @@ fn the_institution_cannot_book_away_what_covers_its_node() {
 #[test]
 fn two_payments_at_once_count_together() {
     let mut book = refilled();
-    for (to, amount) in [(FILLS, 60_000), (EXCHANGE, 300_000)] {
+    for (to, amount) in [(FUNDING, 60_000), (EXCHANGE, 300_000)] {
         let mut book = book.clone();
         book.put(ask(&book, 2, pays(2, HOUSE, VAULT, to, amount))).unwrap();
         let second = ask(&book, 3, pays(3, HOUSE, VAULT, to, amount));
         book.refused(second, Rule::OwnNode);
     }
-    book.put(ask(&book, 2, pays(2, HOUSE, VAULT, FILLS, 60_000))).unwrap();
-    book.put(ask(&book, 3, pays(3, HOUSE, VAULT, FILLS, 40_000))).unwrap();
+    book.put(ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, 60_000))).unwrap();
+    book.put(ask(&book, 3, pays(3, HOUSE, VAULT, FUNDING, 40_000))).unwrap();
 }
 
 #[test]
 fn a_refill_counts_from_its_request_until_the_node_has_it() {
     let mut book = paid_to_node();
-    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FILLS, amount));
+    let refill = |amount| ask(&book, 2, pays(2, HOUSE, VAULT, FUNDING, amount));
     let too_much = refill(100_001);
     let rest = refill(100_000);
     book.refused(too_much, Rule::OwnNode);
@@ -338,7 +338,7 @@ fn an_empty_wallet_does_not_hide_what_the_node_has() {
     let network = LIGHTNING;
     let tier = Tier::Hot;
     book.put(Command::CreateWallet { wallet, network, key, tier, person: MAKER }).unwrap();
-    for (to, amount) in [(EXCHANGE, 598_601), (FILLS, 100_001)] {
+    for (to, amount) in [(EXCHANGE, 598_601), (FUNDING, 100_001)] {
         let too_much = ask(&book, 2, pays(2, HOUSE, VAULT, to, amount));
         book.refused(too_much, Rule::OwnNode);
     }
@@ -396,9 +396,9 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     let chain = Amount::new(CEILING + 100_001);
     let address = Some(address("own"));
     let block = block(5);
-    let what = DifferenceKind::Balance { wallet: NODE, asset: BTC, ledger, chain, address, block };
+    let kind = DifferenceKind::Balance { wallet: NODE, asset: BTC, ledger, chain, address, block };
     let difference = DifferenceId(Uuid::from_u128(0xb7));
-    let report = DifferenceFound { difference, what, owner: ANN };
+    let report = DifferenceFound { difference, kind, owner: ANN };
     book.put(Command::FindDifference(report)).unwrap();
     let credit = CreditDifference { difference, amount: Amount::new(100_001) }.into();
     book.put(propose(&book, 1, credit)).unwrap();

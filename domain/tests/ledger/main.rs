@@ -29,6 +29,7 @@ mod facts;
 mod forgery;
 mod forgetting;
 mod golden;
+mod golden_logs;
 mod governance;
 mod growth;
 mod institution;

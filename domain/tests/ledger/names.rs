@@ -89,13 +89,13 @@ pub(crate) fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
 }
 
 pub(crate) fn policy() -> Policy {
-    let up_to = |asset, most| {
+    let up_to = |asset, max| {
         Demand::Tiers(Tiers {
             measure: Measure::AssetAmount(asset),
-            steps: vec![Step { up_to: Amount::new(most), require: quorum(2, "board"), delay_s: 0 }],
+            steps: vec![Step { up_to: Amount::new(max), require: quorum(2, "board"), delay_s: 0 }],
         })
     };
-    let fee = |asset| Demand::FeeCap(FeeCap { asset, most: Amount::new(10_000) });
+    let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
     let to = |network, to, name| Destination { network, address: address(to), label: label(name) };
     Policy {
         version: 1,
@@ -166,6 +166,7 @@ pub(crate) fn charter() -> CharterText {
         running: None,
     };
     CharterText {
+        edition: 1,
         log: LOG,
         name: label("test-house"),
         log_key: public(&key_of(LOG.0)),

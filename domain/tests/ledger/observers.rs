@@ -689,7 +689,7 @@ fn observed_on_cardano() -> Book {
     let mut book = with_observers(Book::founded());
     enact(&mut book, proposal_id(OTHER_PROPOSAL), |policy| {
         let id = "native:ab".parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         policy.tokens.0.insert(cardano_token(), token);
         policy.confirmations.insert(network, 1);
     });

@@ -130,7 +130,7 @@ fn a_transfer_can_only_be_stopped_before_signers_hear_of_it() {
     for n in [1, 2] {
         book.put(stop(n)).unwrap();
         assert_eq!(book.state.transfers[&transfer(n)].name(), "stopped");
-        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "burnt");
+        assert_eq!(book.state.proposals[&transfer_proposal(n)].name(), "voided");
     }
     book.refused(stop(3), Rule::TransferState);
     book.refused(stop(1), Rule::TransferState);

@@ -65,8 +65,8 @@ fn list_anybody(policy: &mut Policy, asset: Asset) {
 }
 
 fn limit(policy: &mut Policy, id: &str, asset: Asset, per: LimitPer) {
-    let most = VelocityLimit::Amount { asset, units: Amount::new(50_000) };
-    policy.rules.push(rule(id, Velocity { window_s: DAY_S, per, most }));
+    let max = VelocityLimit::Amount { asset, units: Amount::new(50_000) };
+    policy.rules.push(rule(id, Velocity { window_s: DAY_S, per, max }));
 }
 
 /// An institution whose wallets have been allowed to pay 50 000 a day to anybody since yesterday.
@@ -186,7 +186,7 @@ fn a_move_between_our_wallets_has_no_reference() {
     let mut book = Book::funded();
     let intent = order(&book);
     let to = LTC_WALLET;
-    let internal = Move { from: AddressPath::OWN, to, rotation: None, coins: Vec::new() };
+    let internal = Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() };
     let requested = MoveRequested { intent: intent.clone(), internal };
     book.refused(Command::RequestMove(requested), Rule::Reference);
     let proposal = transfer_proposal(1);
@@ -257,7 +257,7 @@ fn only_its_maker_calls_off_an_approved_payment() {
     book.refused(call_off(ANN), Rule::NotTheMaker);
     let events = book.put(call_off(MAKER)).unwrap();
     let kinds: Vec<_> = events.iter().map(Event::kind).collect();
-    assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.burnt"]);
+    assert_eq!(kinds, ["transfer.cancelled", "account.hold-voided", "proposal.voided"]);
 }
 
 /// A signature may exist that the log lacks.

@@ -53,9 +53,9 @@ fn note(late: &mut Late, book: &Book, n: u8, from: Timestamp) {
 /// Their dates don't matter.
 #[test]
 fn requests_that_arrive_together_count_in_one_window() {
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(1_500) };
     let mut book =
-        book_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, most }));
+        book_with_rule(rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max }));
     book.start_signing(1, LTC_WALLET, 1_000);
     book.wait(DAY + 3_600);
     book.start_signing(2, LTC_WALLET, 1_000);

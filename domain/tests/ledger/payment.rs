@@ -217,10 +217,10 @@ fn an_approver_can_answer_only_once() {
     let mut book = Book::funded();
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     book.approve(transfer_proposal(1), &[ANN]);
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::ApproverSpoke);
-    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Decline), Rule::ApproverSpoke);
+    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Approve), Rule::AlreadyAnswered);
+    book.refused(book.answer(transfer_proposal(1), ANN, Answer::Decline), Rule::AlreadyAnswered);
     book.put(book.answer(transfer_proposal(1), CAT, Answer::Decline)).unwrap();
-    book.refused(book.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::ApproverSpoke);
+    book.refused(book.answer(transfer_proposal(1), CAT, Answer::Approve), Rule::AlreadyAnswered);
     assert_eq!(status(&book, 1), "awaiting-approval");
 }
 

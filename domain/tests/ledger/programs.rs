@@ -42,8 +42,8 @@ fn people(book: &Book, change: PeopleChange) -> Command {
     governance::propose(book, 9, Subject::People(change))
 }
 
-fn limit(policy: &mut Policy, per: LimitPer, most: VelocityLimit) {
-    policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per, most }));
+fn limit(policy: &mut Policy, per: LimitPer, max: VelocityLimit) {
+    policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per, max }));
 }
 
 const MOST: VelocityLimit = VelocityLimit::Amount { asset: LTC, units: Amount::new(50_000) };
@@ -53,14 +53,14 @@ fn a_policy_that_lets_programs_alone_pay_any_sum_is_refused() {
     let mut book = book_with_programs();
     let unlimited = policy::propose(&book, PROPOSAL, ask_programs);
     book.refused(unlimited, Rule::PolicyInvalid);
-    for (per, most) in [
+    for (per, max) in [
         (LimitPer::All, VelocityLimit::Count { transfers: 1 }),
         (LimitPer::Destination, MOST),
         (LimitPer::Client, MOST),
     ] {
         let weak = policy::propose(&book, PROPOSAL, |policy| {
             ask_programs(policy);
-            limit(policy, per, most);
+            limit(policy, per, max);
         });
         book.refused(weak, Rule::PolicyInvalid);
     }

@@ -118,7 +118,7 @@ fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
         from: AddressPath::OWN,
         to: rotation.successor,
         rotation: Some(approved.map_or(rotation_proposal(1), |approved| approved.proposal)),
-        coins,
+        utxos: coins,
     };
     MoveRequested { intent, internal }
 }
@@ -127,7 +127,7 @@ fn spends(book: &Book, n: u8) -> Spends {
     let Transfer::Approved(request) = &book.state.transfers[&transfer(n)] else { panic!("{n}") };
     let holding = book.state.wallets[&request.intent.wallet].holding().unwrap();
     match &holding.funds {
-        Funds::Coins(_) => Spends::Coins(request.internal.clone().unwrap().coins),
+        Funds::Coins(_) => Spends::Utxos(request.internal.clone().unwrap().utxos),
         Funds::Balance(balance) => Spends::AccountNonce(balance.lowest_nonce()),
     }
 }
@@ -285,7 +285,7 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         change(&mut other.internal);
         other
     };
-    let free: OutPoint = right.internal.coins[0].clone();
+    let free: OutPoint = right.internal.utxos[0].clone();
     let wrong = [
         intent(&|intent| intent.destination = address("rltc1qexchange")),
         intent(&|intent| intent.destination = address("rltc1qother")),
@@ -301,8 +301,8 @@ fn only_a_rotation_allows_sweeps_and_only_as_approved() {
         internal(&|internal| internal.to = LTC_WALLET),
         internal(&|internal| internal.rotation = Some(rotation_proposal(2))),
         internal(&|internal| internal.rotation = None),
-        internal(&|internal| internal.coins = vec![free.clone()]),
-        internal(&|internal| internal.coins = Vec::new()),
+        internal(&|internal| internal.utxos = vec![free.clone()]),
+        internal(&|internal| internal.utxos = Vec::new()),
     ];
     for requested in wrong {
         book.refused(Command::RequestMove(requested), Rule::InternalMove);
@@ -550,7 +550,7 @@ fn approvers_read_where_everything_goes_and_who_pays() {
     book.put(propose(&book, 1, rotation(LTC_WALLET))).unwrap();
     let text =
         book.statement(rotation_proposal(1), ANN, strongroom_domain::statement::Answer::Approve);
-    crate::golden::same_text("statement-rotate.txt", &text);
+    crate::golden::same_text("approve-rotate.v1.txt", &text);
     let from = LTC_WALLET.to_string();
     let to = NEW_LTC.to_string();
     let payer = LTC_ACCOUNT.to_string();

@@ -5,8 +5,8 @@ use crate::{book::*, commands::*, institution::*, names::*, stuck};
 use strongroom_domain::{
     Amount, ClientId, Command, Event, Network, ProposalId, Rule, Timestamp, decide,
     policy::{
-        Approvals, Delay, Demand, Destination, LimitPer, Measure, Policy, PolicyRule, Step, Tiers,
-        Velocity, VelocityLimit,
+        Approvals, Compromise, Day, Delay, Demand, Destination, Hours, LimitPer, Measure,
+        OnCompromise, Policy, PolicyRule, Scope, Step, Tiers, Velocity, VelocityLimit,
     },
     price::{Quote, Quoted},
     proposal::{ProposedTransfer, Subject},
@@ -17,8 +17,8 @@ use uuid::Uuid;
 
 const DAY: u64 = 86_400;
 
-fn a_day(most: VelocityLimit) -> PolicyRule {
-    rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, most })
+fn a_day(max: VelocityLimit) -> PolicyRule {
+    rule("a-day", Velocity { window_s: DAY, per: LimitPer::Client, max })
 }
 
 fn two_a_day() -> PolicyRule {
@@ -62,6 +62,28 @@ fn tightened(book: &Book, change: impl FnOnce(&mut Policy)) -> Command {
     policy.version += 1;
     change(&mut policy);
     Command::TightenPolicy { policy, person: OLA }
+}
+
+/// A log in which the kinds of rules that other histories lack allow and refuse transfers.
+pub(crate) fn allowed_and_refused() -> Book {
+    let for_ether =
+        |rule| PolicyRule { scope: Scope { assets: [ETH].into(), ..Scope::default() }, ..rule };
+    let mut book = book_with_rules([
+        two_a_day(),
+        rule("until-one", Hours { days: Day::ALL.into(), from_minute: 0, to_minute: 780 }),
+        rule("all-wait", Delay { seconds: 60 }),
+        rule("compromised", Compromise { answer: OnCompromise::Rotate }),
+        for_ether(rule("no-ether", Demand::Forbid)),
+        for_ether(rule("only-ours", Demand::OwnWallets)),
+    ]);
+    book.put(book.request(1, ETH_WALLET, 1_000)).unwrap();
+    ask(&mut book, 2, 1_000);
+    book.approve(transfer_proposal(2), &[BEN, CAT]);
+    ask(&mut book, 3, 1_000);
+    refused_by(&ask(&mut book, 4, 1_000), Rule::Policy, "a-day");
+    book.wait(DAY + 7_200);
+    refused_by(&ask(&mut book, 5, 1_000), Rule::Policy, "until-one");
+    book
 }
 
 #[test]
@@ -284,10 +306,10 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
 fn quote(book: &Book, minor_units: u128) -> Command {
     let minor_units = Amount::new(minor_units);
     let at = book.now;
-    let quote = Quote { asset: LTC, reference: label("usd"), minor_units, at };
+    let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };
     let signature = sign(&price_key(), &statement::price(&quote));
-    let Quote { asset, reference, minor_units, at } = quote;
-    Command::QuotePrice(Quoted { asset, reference, minor_units, at, signature })
+    let Quote { asset, currency, minor_units, at } = quote;
+    Command::QuotePrice(Quoted { asset, currency, minor_units, at, signature })
 }
 
 fn up_to_a_cent() -> PolicyRule {

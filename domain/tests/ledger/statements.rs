@@ -213,7 +213,7 @@ fn the_statements_about_stuck_payments_name_them() {
     foreign.start_signing(1, ETH_WALLET, 1_000);
     let transaction = txid(9);
     let coins = Vec::new();
-    let foreign_transaction = ForeignTransaction { transaction, coins, next_nonce: Some(4) };
+    let foreign_transaction = ForeignTransaction { transaction, utxos: coins, next_nonce: Some(4) };
     let excluded = Abandon { transfer, excluded_by: Some(foreign_transaction) }.into();
     same_text("approve-excluded.v1.txt", &asks(&mut foreign, excluded));
 }
@@ -265,8 +265,8 @@ fn no_two_charters_read_alike() {
         &|c| drop(c.policy.rules.pop()),
         &|c| {
             let asset = network.native_asset();
-            let most = Amount::new(10_000);
-            c.policy.rules[3].demand = FeeCap { asset, most }.into();
+            let max = Amount::new(10_000);
+            c.policy.rules[3].demand = FeeCap { asset, max }.into();
         },
         &|c| c.policy.destinations[0].network = network,
         &|c| c.policy.destinations[0].label = label("other"),

@@ -111,7 +111,7 @@ pub(crate) fn abandon(n: u8) -> Subject {
 
 /// A transaction of others has made the payment impossible.
 fn excluded(n: u8, transaction: String, coins: Vec<OutPoint>) -> Subject {
-    let excluded_by = Some(ForeignTransaction { transaction, coins, next_nonce: None });
+    let excluded_by = Some(ForeignTransaction { transaction, utxos: coins, next_nonce: None });
     Abandon { transfer: transfer(n), excluded_by }.into()
 }
 
@@ -120,7 +120,7 @@ fn skipping(n: u8, next: u64) -> Subject {
     let transaction = txid(9);
     let coins = Vec::new();
     let next_nonce = Some(next);
-    let excluded_by = Some(ForeignTransaction { transaction, coins, next_nonce });
+    let excluded_by = Some(ForeignTransaction { transaction, utxos: coins, next_nonce });
     Abandon { transfer: transfer(n), excluded_by }.into()
 }
 
@@ -243,9 +243,9 @@ fn an_uncancellable_payment_ends_when_its_transactions_expire() {
 #[test]
 fn a_payment_that_has_expired_still_counts_towards_limits() {
     let mut book = Book::on(Network::TRON);
-    let most =
+    let max =
         VelocityLimit::Amount { asset: Network::TRON.native_asset(), units: Amount::new(50_000) };
-    let a_day = Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, most });
+    let a_day = Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     enact(&mut book, proposal, |policy| policy.rules.push(rule("a-day", a_day)));
     book.start_signing(1, ETH_WALLET, 50_000);
@@ -279,7 +279,7 @@ fn everything_that_can_happen_to_a_stuck_payment_is_lawful() {
         "transfer.abandoned",
         "transfer.confirmed",
         "account.hold-raised",
-        "wallet.account-nonce-raised",
+        "wallet.reservation-raised",
         "transfer.reorganised",
         "transfer.settled",
         "wallet.reservation-restored",
@@ -413,7 +413,7 @@ fn an_abandoned_payment_gives_back_all_but_the_fee() {
         book.put(cancelled(1, 2, 800, coins)).unwrap();
         assert_eq!(status(&book, 1), "abandoned");
         assert_eq!(held(&book, wallet), (1_800_000 - 800, 0));
-        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "burnt");
+        assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
         assert_eq!(book.state.proposals[&proposal_id(1)].name(), "fulfilled");
     }
 }
@@ -429,7 +429,7 @@ fn an_abandoned_payment_that_confirms_first_is_paid_once() {
     book.refused(cancelled(1, 2, 900, Vec::new()), Rule::TransferState);
     assert_eq!(held(&book, ETH_WALLET), (1_800_000 - 1_450, 0));
     assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "fulfilled");
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "burnt");
+    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
 }
 
 #[test]
@@ -520,7 +520,7 @@ fn a_payments_change_is_added_only_once() {
     book.put(confirm_attempt(1, 1, None, 450, coins.clone())).unwrap();
     // A reorganisation removes the change while another transfer has it.
     book.approve_transfer(2, LTC_WALLET, 1_000);
-    let spends = Spends::Coins(vec![coins[0].outpoint.clone()]);
+    let spends = Spends::Utxos(vec![coins[0].outpoint.clone()]);
     let transfer = transfer(2);
     let attempt = attempt_of(LTC_WALLET, 1);
     book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
@@ -612,7 +612,7 @@ fn a_quorum_ends_a_payment_whose_nonce_others_have_used() {
     book.approve(proposal_id(1), &[BEN]);
     assert_eq!(status(&book, 1), "failed");
     assert_eq!(held(&book, ETH_WALLET), (1_800_000, 2_000), "only the second payment holds money");
-    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "burnt");
+    assert_eq!(book.state.proposals[&transfer_proposal(1)].name(), "voided");
     assert_eq!(book.state.proposals[&proposal_id(1)].name(), "fulfilled");
     // The nonce is used, so the payment can be requested again with the next one.
     assert_eq!(balance(&book).lowest_nonce(), 2);
@@ -673,7 +673,7 @@ fn the_policy_limits_the_cost_of_a_cancellation() {
 #[test]
 fn the_approval_of_a_cancellation_ends_with_its_payment() {
     for ending in [fail_on_chain(1, 1), confirm_attempt(1, 1, None, 450, Vec::new())] {
-        for (has_expired, expected) in [(false, "burnt"), (true, "expired")] {
+        for (has_expired, expected) in [(false, "voided"), (true, "expired")] {
             let mut book = Book::funded();
             pay_and_broadcast(&mut book, 1, ETH_WALLET);
             propose_and_approve(&mut book, 1, abandon(1));
@@ -703,5 +703,5 @@ fn an_abandonment_can_be_repeated_if_its_approval_expired() {
     assert_eq!(book.authorised(1, 2), Ok(()));
     let attempts = book.state.transfers[&transfer(1)].attempts().unwrap();
     assert!(attempts.refused.is_empty(), "signers are asked again");
-    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "burnt");
+    assert_eq!(book.state.proposals[&proposal_id(1)].name(), "voided");
 }

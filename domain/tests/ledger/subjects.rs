@@ -13,7 +13,9 @@ use strongroom_domain::{
     Command, Digest, Rule, SubjectId, Timestamp,
     charter::Signed,
     statement,
-    subjects::{self, Erased, ErasureDeferred, ErasureReason, KeyDestroyed, Purpose, Sealed},
+    subjects::{
+        self, BackupKeyDestroyed, Erased, ErasureDeferred, ErasureReason, JournalSealed, Purpose,
+    },
 };
 
 fn by_server(at: Timestamp) -> Signed {
@@ -37,11 +39,15 @@ fn erased(at: Timestamp, purposes: &[Purpose]) -> subjects::Command {
 }
 
 fn destroyed(at: Timestamp, oldest_backup: Timestamp) -> subjects::Command {
-    subjects::Command::DestroyKey(KeyDestroyed { oldest_backup, signed: by_server(at) })
+    subjects::Command::DestroyKey(BackupKeyDestroyed { oldest_backup, signed: by_server(at) })
 }
 
 fn sealed(at: Timestamp, until: Timestamp) -> Command {
-    signed(subjects::Command::Seal(Sealed { until, root: Digest([5; 32]), signed: by_server(at) }))
+    signed(subjects::Command::Seal(JournalSealed {
+        until,
+        root: Digest([5; 32]),
+        signed: by_server(at),
+    }))
 }
 
 /// A log with every event about personal data.

@@ -51,7 +51,7 @@ pub(crate) fn admit(book: &mut Book, group: &str) {
     book.put(Command::OpenAccount { account, client, asset: ETH, person: MAKER }).unwrap();
     enact(book, ProposalId(Uuid::from_u128(0x9a)), |policy| {
         let id = format!("erc20:{CONTRACT}").parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: Amount::new(100), closed: false };
+        let token = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(usdc(), token);
         let cap = Amount::new(1_000);
         let per_day = Amount::new(2_000);
@@ -232,7 +232,7 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
     let chain = Amount::new(990);
     let address = None;
     let block = block(9);
-    let what = DifferenceKind::Balance {
+    let kind = DifferenceKind::Balance {
         wallet: ETH_WALLET,
         asset: usdc(),
         ledger,
@@ -240,7 +240,7 @@ fn a_token_is_not_credited_while_its_wallet_lacks_some() {
         address,
         block,
     };
-    let difference = DifferenceFound { what, owner: ANN, ..balance_difference(1, 15) };
+    let difference = DifferenceFound { kind, owner: ANN, ..balance_difference(1, 15) };
     book.put(Command::FindDifference(difference)).unwrap();
     let (deposit, seen) = arrived(10, 1_000);
     book.put(Command::SeeDeposit { deposit, seen }).unwrap();

@@ -6,6 +6,7 @@ use crate::{
     book::*, commands::*, forgetting::forget, names::*, observers::with_observers, policy::enact,
     tokens,
 };
+use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Branch, Command, DepositId, Intent, KeyId,
     Network, ProposalId, Rule, Spends, TransferId, WalletId,
@@ -95,7 +96,7 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         fees_from: tokens::GAS,
         fee_cap: Amount::new(fee_cap),
     };
-    let internal = Move { from: CLIENT_AT, to: WALLET, rotation: None, coins: Vec::new() };
+    let internal = Move { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new() };
     MoveRequested { intent, internal }
 }
 
@@ -245,6 +246,30 @@ fn the_policy_limits_the_cost_of_each_move_and_of_each_day() {
     book.put(collect(3, 1_000)).unwrap();
 }
 
+/// The program that invents attacks found this one.
+#[test]
+fn a_false_reorganisation_does_not_renew_the_budget() {
+    let mut book = ready();
+    coins(&mut book, 2, 90_000);
+    let collect = |n| requested(transfer(n), ETH, 30_000, 1_000);
+    // Each is authorised to cost 500, so three fit into the day's 2 000.
+    for n in 1..=3 {
+        carry_out(&mut book, n, collect(n));
+    }
+    book.put(Command::ReorganiseTransfer { transfer: transfer(3) }).unwrap();
+    crate::stuck::propose_and_approve(&mut book, 9, crate::stuck::abandon(3));
+    let signers = vec![signer(1), signer(3)];
+    let attempt =
+        AttemptAuthorised { key: KEY, signers, fee: Amount::new(1_000), ..attempt_of(WALLET, 2) };
+    let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
+    let cancel = Command::AuthoriseReturn { transfer: transfer(3), returned };
+    book.refused(cancel.clone(), Rule::Budget);
+    book.wait(86_400);
+    book.put(cancel).unwrap();
+    // The cancellation counts on its own day.
+    assert_eq!(book.state.upkeep[&Network::ETHEREUM_DEV].authorised(), Amount::new(1_000));
+}
+
 #[test]
 fn a_move_stays_in_the_wallet_and_the_gas_account_pays_for_it() {
     let mut book = ready();
@@ -329,7 +354,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     let coins: Vec<_> = free(&book).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { includes_fee: true, destination: change, ..intent };
-    let internal = Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, coins };
+    let internal = Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins };
     let joined = MoveRequested { intent, internal };
     book.refused(Command::RequestMove(joined.clone()), Rule::InternalMove);
     enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {
@@ -341,7 +366,7 @@ fn small_utxos_are_joined_into_one_change_output() {
     to_client.intent.destination = ltc_address();
     book.refused(Command::RequestMove(to_client), Rule::InternalMove);
     book.put(Command::RequestMove(joined)).unwrap();
-    let spends = Spends::Coins(free(&book).into_keys().collect());
+    let spends = Spends::Utxos(free(&book).into_keys().collect());
     let transfer = transfer(1);
     let attempt = attempt_of(LTC_WALLET, 1);
     book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();

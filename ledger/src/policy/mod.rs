@@ -200,11 +200,6 @@ fn verify_log(
 }
 
 impl Witness {
-    /// The witness's name in the policy's text.
-    pub fn label(&self) -> &str {
-        &self.label
-    }
-
     pub const fn key(&self) -> &VerifierKey {
         &self.key
     }

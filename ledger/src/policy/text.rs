@@ -49,19 +49,13 @@ const DEFINED_BEFORE: &str = "that of a witness or group on a line before this o
 const NOT_DEFINED_BEFORE: &str = "a new one, and not 'none'";
 const IN_ONE_GROUP: &str = "a member of one group, once";
 
-#[derive(Clone, Copy)]
-enum Quorum {
-    Nobody,
-    Of(Member),
-}
-
 #[derive(Default)]
 struct Reader {
     log_keys: Vec<VerifierKey>,
     /// With their line numbers, for errors.
     witnesses: Vec<(usize, Witness)>,
     groups: Vec<Group>,
-    quorum: Option<Quorum>,
+    quorum: Option<Member>,
 }
 
 impl Reader {
@@ -143,11 +137,10 @@ impl Reader {
     }
 
     fn set_quorum(&mut self, line: usize, name: &str) -> Result<(), PolicyTextError> {
-        let quorum = if name == NONE {
-            Quorum::Nobody
-        } else {
-            Quorum::Of(self.existing_member(line, name)?)
-        };
+        if name == NONE {
+            return Err(PolicyTextError::Unwitnessed);
+        }
+        let quorum = self.existing_member(line, name)?;
         if self.quorum.replace(quorum).is_some() {
             return Err(PolicyTextError::Quorum);
         }
@@ -185,12 +178,7 @@ impl Reader {
             checked.map_err(|source| PolicyTextError::Witness { line, source })?;
             witnesses.push(witness);
         }
-        match quorum {
-            Quorum::Nobody => Err(PolicyTextError::Unwitnessed),
-            Quorum::Of(quorum) => {
-                Ok(WitnessPolicy { logs, witnesses, groups: self.groups, quorum })
-            }
-        }
+        Ok(WitnessPolicy { logs, witnesses, groups: self.groups, quorum })
     }
 }
 
@@ -240,13 +228,10 @@ impl fmt::Display for WitnessPolicy {
             writeln!(out, "log {key}")?;
         }
         for Witness { label, key, url } in &self.witnesses {
-            write!(out, "witness {label} {key}")?;
-            writeln!(
-                out,
-                "{}{}",
-                if url.is_some() { " " } else { "" },
-                url.as_deref().unwrap_or("")
-            )?;
+            match url {
+                Some(url) => writeln!(out, "witness {label} {key} {url}")?,
+                None => writeln!(out, "witness {label} {key}")?,
+            }
         }
         for group in &self.groups {
             write!(out, "group {} {}", group.label, group.threshold)?;

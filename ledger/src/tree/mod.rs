@@ -49,7 +49,7 @@ impl Frontier {
     }
 
     /// `tiles` must have the tiles that [`crate::tree::root_tiles`] returns.
-    pub fn from_tiles(size: u64, tiles: &impl TileHashes) -> Result<Self, ProofError> {
+    pub fn from_tiles(size: u64, tiles: &Tiles) -> Result<Self, ProofError> {
         let whole = Range { start: 0, end: size };
         let peaks = whole.full_subtrees().map(|subtree| subtree.hash(size, tiles));
         Ok(Self { size, peaks: peaks.collect::<Result<_, _>>()? })
@@ -95,7 +95,7 @@ mod tests;
 pub use proof::{
     consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root, root_tiles,
 };
-pub use tile::{TILE_WIDTH, Tile, TileError, TileHashes, Tiles};
+pub use tile::{TILE_WIDTH, Tile, TileError, Tiles};
 pub use verify::{ProofError, verify_consistency, verify_inclusion};
 
 pub(crate) use verify::MAX_PROOF_HASHES;

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 
 use crate::hash::{Digest, node_hash};
 use crate::tree::TreeHead;
-use crate::tree::tile::{TILE_HEIGHT, Tile, TileHashes};
+use crate::tree::tile::{TILE_HEIGHT, Tile, Tiles};
 use crate::tree::verify::ProofError;
 
 /// The tiles that [`root`] and [`crate::Frontier::from_tiles`] need.
@@ -24,7 +24,7 @@ pub fn consistency_tiles(old: u64, new: u64) -> Vec<Tile> {
     consistency_ranges(old, new).map_or_else(|_| Vec::new(), |ranges| tiles_of(&ranges, new))
 }
 
-pub fn root(size: u64, tiles: &impl TileHashes) -> Result<Digest, ProofError> {
+pub fn root(size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
     if size == 0 {
         return Ok(TreeHead::EMPTY.root);
     }
@@ -32,21 +32,13 @@ pub fn root(size: u64, tiles: &impl TileHashes) -> Result<Digest, ProofError> {
 }
 
 /// The audit path of the leaf `index`, starting with its sibling.
-pub fn prove_inclusion(
-    index: u64,
-    size: u64,
-    tiles: &impl TileHashes,
-) -> Result<Vec<Digest>, ProofError> {
+pub fn prove_inclusion(index: u64, size: u64, tiles: &Tiles) -> Result<Vec<Digest>, ProofError> {
     hashes_of(&inclusion_ranges(index, size)?, size, tiles)
 }
 
 /// Proves that the tree with `new` leaves begins with the tree with `old` leaves. The proof is
 /// empty if `old` is 0 or equal to `new`.
-pub fn prove_consistency(
-    old: u64,
-    new: u64,
-    tiles: &impl TileHashes,
-) -> Result<Vec<Digest>, ProofError> {
+pub fn prove_consistency(old: u64, new: u64, tiles: &Tiles) -> Result<Vec<Digest>, ProofError> {
     hashes_of(&consistency_ranges(old, new)?, new, tiles)
 }
 
@@ -55,11 +47,7 @@ fn tiles_of(ranges: &[Range], size: u64) -> Vec<Tile> {
     subtrees.filter_map(|subtree| subtree.tile(size)).collect::<BTreeSet<_>>().into_iter().collect()
 }
 
-fn hashes_of(
-    ranges: &[Range],
-    size: u64,
-    tiles: &impl TileHashes,
-) -> Result<Vec<Digest>, ProofError> {
+fn hashes_of(ranges: &[Range], size: u64, tiles: &Tiles) -> Result<Vec<Digest>, ProofError> {
     ranges.iter().map(|range| range.hash(size, tiles)).collect()
 }
 
@@ -144,7 +132,7 @@ impl Range {
     }
 
     /// The Merkle tree hash. Fails if the range is empty.
-    pub(crate) fn hash(self, size: u64, tiles: &impl TileHashes) -> Result<Digest, ProofError> {
+    pub(crate) fn hash(self, size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
         let mut peaks = Vec::new();
         for subtree in self.full_subtrees() {
             peaks.push(subtree.hash(size, tiles)?);
@@ -167,7 +155,7 @@ impl FullSubtree {
         Tile::of(level, first >> TILE_HEIGHT, size)
     }
 
-    pub(crate) fn hash(self, size: u64, tiles: &impl TileHashes) -> Result<Digest, ProofError> {
+    pub(crate) fn hash(self, size: u64, tiles: &Tiles) -> Result<Digest, ProofError> {
         let tile = self.tile(size).ok_or(ProofError::Empty)?;
         let hashes = tiles.hashes(tile).ok_or(ProofError::MissingTile { tile })?;
         if hashes.len() != usize::from(tile.width) {
@@ -184,22 +172,11 @@ impl FullSubtree {
     }
 }
 
-/// The root over hashes whose number is a power of two. Keeps only one hash for each level, so that
-/// nothing is allocated.
+/// The root over hashes whose number is a power of two.
 fn root_of_row(row: &[Digest]) -> Digest {
-    let mut left_siblings = [Digest::ZERO; TILE_HEIGHT as usize + 1];
-    for (index, leaf) in row.iter().enumerate() {
-        let mut hash = *leaf;
-        // This leaf completes so many subtrees, whose left halves were computed before.
-        let completed_subtrees = index.trailing_ones();
-        let mut levels = left_siblings.iter_mut();
-        for left in levels.by_ref().take(completed_subtrees as usize) {
-            hash = node_hash(*left, hash);
-        }
-        if let Some(level) = levels.next() {
-            *level = hash;
-        }
+    if row.len() <= 1 {
+        return row.first().copied().unwrap_or_default();
     }
-    let height = row.len().checked_ilog2().unwrap_or(0);
-    left_siblings.get(height as usize).copied().unwrap_or(Digest::ZERO)
+    let (left, right) = row.split_at(row.len() / 2);
+    node_hash(root_of_row(left), root_of_row(right))
 }

@@ -99,12 +99,6 @@ impl FromStr for Tile {
     }
 }
 
-/// Provides the hashes of tiles.
-pub trait TileHashes {
-    /// Exactly `tile.width` hashes. `None` if the tile isn't there.
-    fn hashes(&self, tile: Tile) -> Option<&[Digest]>;
-}
-
 /// Tiles in memory.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Tiles(BTreeMap<Tile, Vec<Digest>>);
@@ -118,19 +112,17 @@ impl Tiles {
     pub fn insert(&mut self, tile: Tile, hashes: Vec<Digest>) {
         self.0.insert(tile, hashes);
     }
+
+    /// Returns exactly `tile.width` hashes. A wider tile at the same place works too, because tiles only grow.
+    pub fn hashes(&self, tile: Tile) -> Option<&[Digest]> {
+        let widest = Tile { width: TILE_WIDTH, ..tile };
+        let (_, hashes) = self.0.range(tile..=widest).next()?;
+        hashes.get(..usize::from(tile.width))
+    }
 }
 
 impl FromIterator<(Tile, Vec<Digest>)> for Tiles {
     fn from_iter<I: IntoIterator<Item = (Tile, Vec<Digest>)>>(tiles: I) -> Self {
         Self(tiles.into_iter().collect())
-    }
-}
-
-impl TileHashes for Tiles {
-    /// A wider tile at the same place works too, because tiles only grow.
-    fn hashes(&self, tile: Tile) -> Option<&[Digest]> {
-        let widest = Tile { width: TILE_WIDTH, ..tile };
-        let (_, hashes) = self.0.range(tile..=widest).next()?;
-        hashes.get(..usize::from(tile.width))
     }
 }

@@ -237,12 +237,6 @@ pub(super) fn run_query(
             remedy: text(remedy)?,
         });
     }
-    results.sort_by(|left, right| {
-        (left.position, &left.subject, &left.reason).cmp(&(
-            right.position,
-            &right.subject,
-            &right.reason,
-        ))
-    });
+    results.sort_by_cached_key(|row| (row.position, row.subject.clone(), row.reason.clone()));
     Ok(results)
 }

@@ -59,10 +59,6 @@ pub fn parse_moment(text: &str) -> Result<Timestamp, String> {
 pub struct Evidence {
     db: Connection,
     period: Period,
-    tree: Frontier,
-    /// The tree when the period began.
-    before: TreeHead,
-    genesis: Digest,
 }
 
 /// A report. [`Self::json`] and [`Self::page`] say the same.
@@ -106,9 +102,7 @@ pub struct CheckedControl {
 impl Evidence {
     /// Begins before the first entry of a log.
     pub fn new(period: Period) -> Result<Self, OpenError> {
-        let tree = Frontier::new();
-        let before = TreeHead::EMPTY;
-        Ok(Self { db: schema::temporary()?, period, tree, before, genesis: Digest::ZERO })
+        Ok(Self { db: schema::temporary()?, period })
     }
 
     /// Adds the next entry of a log that the caller has verified, unless it is from after the period.
@@ -117,15 +111,7 @@ impl Evidence {
             return Ok(());
         }
         let entry = Entry { recorded: recorded.clone(), actor: actor.to_owned() };
-        apply::batch(&self.db, &[entry])?;
-        if self.tree.size() == 0 {
-            self.genesis = recorded.head.leaf;
-        }
-        self.tree.push(recorded.head.leaf, |_level, _index, _hash| {});
-        if recorded.time < self.period.from {
-            self.before = self.tree.head();
-        }
-        Ok(())
+        apply::batch(&self.db, &[entry]).map(drop)
     }
 
     /// Runs the controls, or only those of a standard. Without a seed, the log's root at the end of the period chooses
@@ -135,8 +121,8 @@ impl Evidence {
         controls: Vec<Control>,
         standard: Option<Standard>,
         seed: Option<String>,
-    ) -> rusqlite::Result<EvidenceReport> {
-        let log = Log { genesis: self.genesis, before: self.before, after: self.tree.head() };
+    ) -> Result<EvidenceReport, QueryError> {
+        let (log, _last_time) = Log::read(&self.db, self.period.from)?;
         let seed = seed.unwrap_or_else(|| log.after.root.to_string());
         let is_included =
             |control: &Control| standard.is_none_or(|standard| control.belongs_to(standard));
@@ -155,13 +141,24 @@ impl View<'_> {
         now: Timestamp,
         controls: Vec<Control>,
     ) -> Result<EvidenceReport, QueryError> {
+        let (log, last_time) = Log::read(self.db(), from)?;
+        // The period ends after the last entry, also if that was written since `now`.
+        let to = now.max(Timestamp::from_micros(last_time.micros().saturating_add(1)));
+        let seed = log.after.root.to_string();
+        Ok(report(self.db(), Period { from, to }, log, controls, seed)?)
+    }
+}
+
+impl Log {
+    /// Computes the tree of all entries in the reports, and of those before `from`. Also returns the last entry's time.
+    fn read(db: &Connection, from: Timestamp) -> Result<(Self, Timestamp), QueryError> {
         let mut tree = Frontier::new();
         let mut before = TreeHead::EMPTY;
         let mut genesis = Digest::ZERO;
-        let mut to = now;
+        let mut last_time = Timestamp::EPOCH;
         // This table has a row for each event, and the first one stands for its entry.
         let sql = "SELECT time, leaf FROM entries WHERE number = 1 ORDER BY row";
-        let mut entries = self.db().prepare(sql)?;
+        let mut entries = db.prepare(sql)?;
         let mut entries = entries.query([])?;
         while let Some(entry) = entries.next()? {
             let (time, leaf): (String, String) = (entry.get(0)?, entry.get(1)?);
@@ -175,12 +172,9 @@ impl View<'_> {
             if time < from {
                 before = tree.head();
             }
-            // The period ends after the last entry, also if that was written since `now`.
-            to = to.max(Timestamp::from_micros(time.micros().saturating_add(1)));
+            last_time = last_time.max(time);
         }
-        let log = Log { genesis, before, after: tree.head() };
-        let seed = log.after.root.to_string();
-        Ok(report(self.db(), Period { from, to }, log, controls, seed)?)
+        Ok((Self { genesis, before, after: tree.head() }, last_time))
     }
 }
 

@@ -5,7 +5,7 @@ use serde_json::json;
 use strongroom_domain::{
     AccountId, Amount, Event, Stream, TransferId,
     account::{AccountEvent as E, JournalEntry, LedgerAccount},
-    labels::{LabelChanged, LabelEvent, Labelled},
+    labels::Labelled,
 };
 
 /// The two sides of an account in double-entry bookkeeping.
@@ -34,12 +34,7 @@ pub static ACCOUNTS: Report = Report {
         Column::text("client_label", "Example Ltd", "What people call the client.")
             .computed("SELECT label FROM clients WHERE clients.client = accounts.client")
             .optional(),
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What is held: a network and a currency on it.",
-        )
-        .filterable(),
+        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
         Column::amount("total", "What the institution owes the client."),
         Column::amount("pending", "The part of `total` that is set aside for open transfers."),
         Column::amount("available", "The part of `total` that new transfers can use."),
@@ -78,13 +73,8 @@ pub static HOLDS: Report = Report {
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    if let Event::Label(LabelEvent::LabelChanged(LabelChanged {
-        labelled: Labelled::Account(id),
-        label,
-        ..
-    })) = happened.event
-    {
-        return rows.update(&[id], json!({ "label": label }));
+    if let Some((Labelled::Account(id), label)) = happened.new_label() {
+        return rows.update(&[&id], label);
     }
     let (Stream::Account(id), Event::Account(event)) = (happened.stream, happened.event) else {
         return Ok(());
@@ -142,27 +132,22 @@ fn book(rows: &Rows<'_>, entries: &[JournalEntry]) -> Result<(), FoldError> {
     for JournalEntry { debit, credit, amount, purpose: _ } in entries {
         let add_amount = |sum: Amount| sum.checked_add(*amount);
         let subtract_amount = |sum: Amount| sum.checked_sub(*amount);
-        match debit {
-            LedgerAccount::Client(id) => change_account(rows, *id, |row| {
-                row.change_amount(&["claim_booked", "debits"], add_amount)?;
-                row.change_amount(&["total"], subtract_amount)
-            })?,
-            LedgerAccount::Shortfall(id) => change_account(rows, *id, |row| {
-                row.change_amount(&["shortfall_booked", "debits"], add_amount)?;
-                row.change_amount(&["shortfall"], add_amount)
-            })?,
-            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
-        }
-        match credit {
-            LedgerAccount::Client(id) => change_account(rows, *id, |row| {
-                row.change_amount(&["claim_booked", "credits"], add_amount)?;
-                row.change_amount(&["total"], add_amount)
-            })?,
-            LedgerAccount::Shortfall(id) => change_account(rows, *id, |row| {
-                row.change_amount(&["shortfall_booked", "credits"], add_amount)?;
-                row.change_amount(&["shortfall"], subtract_amount)
-            })?,
-            LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {}
+        for (account, side) in [(debit, "debits"), (credit, "credits")] {
+            let (id, booked, balance, grows_by) = match account {
+                LedgerAccount::Client(id) => (id, "claim_booked", "total", "credits"),
+                LedgerAccount::Shortfall(id) => (id, "shortfall_booked", "shortfall", "debits"),
+                LedgerAccount::Custody(_) | LedgerAccount::Fees(_) | LedgerAccount::Clearing => {
+                    continue;
+                }
+            };
+            change_account(rows, *id, |row| {
+                row.change_amount(&[booked, side], add_amount)?;
+                if side == grows_by {
+                    row.change_amount(&[balance], add_amount)
+                } else {
+                    row.change_amount(&[balance], subtract_amount)
+                }
+            })?;
         }
     }
     Ok(())

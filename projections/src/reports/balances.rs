@@ -12,11 +12,7 @@ pub static BALANCES: Report = Report {
     key: &["asset"],
     owner: None,
     columns: &[
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What was booked: a network and a currency on it.",
-        ),
+        Column::asset("asset", "What was booked: a network and a currency on it."),
         Column::object("custody", SIDES, "What wallets hold: debits minus credits."),
         Column::object("clients", SIDES, "What clients are owed: credits minus debits."),
         Column::object(

@@ -1,4 +1,4 @@
-//! The charter as it was founded, and the programs that signers may run now.
+//! The charter as it was founded, the present edition, and the programs that signers may run now.
 
 use crate::{Column, FoldError, LoggedEvent, Report, Rows};
 use serde_json::json;
@@ -15,9 +15,8 @@ pub static CHARTER: Report = Report {
     key: &["genesis"],
     owner: None,
     columns: &[
-        Column::text(
+        Column::hash(
             "genesis",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
             "The hash of the log's first entry. Every signer is configured with it, and accepts no \
              other log.",
         ),
@@ -33,6 +32,7 @@ pub static CHARTER: Report = Report {
             "The SHA-256 and name of each program that signers may run now. While there is none, \
              they may run any.",
         ),
+        Column::integer("edition", "The edition of the rules that is in force now."),
     ],
     fold,
 };
@@ -44,9 +44,14 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         // The table has one row, whose key this event doesn't name.
         rows.db().execute("UPDATE charter SET programs = ?", [json!(programs).to_string()])?;
     }
+    if let Event::Charter(CharterEvent::PeopleChanged(changed)) = happened.event
+        && let PeopleChange::ChangeEdition { edition } = changed.change
+    {
+        rows.db().execute("UPDATE charter SET edition = ?", [edition])?;
+    }
     let Event::Charter(CharterEvent::Founded(founded)) = happened.event else { return Ok(()) };
     rows.insert(json!({
         "genesis": happened.head.leaf, "founded_at": happened.time, "charter": founded.charter,
-        "programs": {},
+        "programs": {}, "edition": founded.charter.edition,
     }))
 }

@@ -18,9 +18,8 @@ pub static CLEARANCES: Report = Report {
         Column::time("recorded_at", "When the answer was recorded."),
         Column::id("transaction", "The transfer that the answer is about.").filterable().optional(),
         Column::id("deposit", "The deposit that the answer is about.").filterable().optional(),
-        Column::text(
+        Column::address(
             "address",
-            "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
             "The address, if the answer is about all payments of one client there.",
         )
         .filterable()
@@ -49,9 +48,8 @@ pub static CLEARANCES: Report = Report {
         .optional(),
         Column::time("valid_until", "The answer doesn't count from then on. Empty if people gave it.")
             .optional(),
-        Column::text(
+        Column::hash(
             "record",
-            "9f2c4e0d7f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7",
             "A commitment to the evidence, which only the compliance server has.",
         )
         .optional(),
@@ -62,18 +60,12 @@ pub static CLEARANCES: Report = Report {
         let Event::Clearance(ClearanceEvent::Answered(answered)) = happened.event else {
             return Ok(());
         };
-        let mut transaction = Value::Null;
-        let mut deposit = Value::Null;
-        let mut address = Value::Null;
-        let mut client = Value::Null;
-        match &answered.about {
-            About::Transfer(id) => transaction = json!(id),
-            About::Deposit(id) => deposit = json!(id),
-            About::Address { address: checked, client: owner, .. } => {
-                address = json!(checked);
-                client = json!(owner);
-            }
-        }
+        let none = || Value::Null;
+        let (transaction, deposit, address, client) = match &answered.about {
+            About::Transfer(id) => (json!(id), none(), none(), none()),
+            About::Deposit(id) => (none(), json!(id), none(), none()),
+            About::Address { address, client, .. } => (none(), none(), json!(address), json!(client)),
+        };
         let (until, proposal) = match &answered.author {
             Author::Server { until, .. } => (json!(until), Value::Null),
             Author::Officers { proposal } => (Value::Null, json!(proposal)),

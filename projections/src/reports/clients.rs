@@ -6,7 +6,7 @@ use strongroom_domain::{
     Event,
     account::AccountEvent,
     clients::{ClientEvent, ClientStatus},
-    labels::{LabelChanged, LabelEvent, Labelled},
+    labels::Labelled,
 };
 
 pub static CLIENTS: Report = Report {
@@ -20,7 +20,7 @@ pub static CLIENTS: Report = Report {
         Column::text("label", "Example Ltd", "What people call the client.").found_by(Lookup::Part).optional().sortable(),
         Column::time("created_at", "When the client got its first account or label.").found_by(Lookup::Days),
         Column::one_of(
-            "standing",
+            "status",
             &["active", "closed"],
             "`active`: due diligence is done. `closed`: the relationship has ended. Empty if the client \
              has only applied.",
@@ -52,14 +52,9 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     let (client, changes) = if let Event::Account(AccountEvent::Opened(opened)) = happened.event {
         (opened.client, json!({}))
     } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = happened.event {
-        (set.client, status_columns(&set.standing))
-    } else if let Event::Label(LabelEvent::LabelChanged(LabelChanged {
-        labelled: Labelled::Client(client),
-        label,
-        ..
-    })) = happened.event
-    {
-        (*client, json!({ "label": label }))
+        (set.client, status_columns(&set.status))
+    } else if let Some((Labelled::Client(client), label)) = happened.new_label() {
+        (client, label)
     } else {
         return Ok(());
     };
@@ -72,10 +67,10 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
 fn status_columns(status: &ClientStatus) -> Value {
     match status {
         ClientStatus::Active { class, review_by } => json!({
-            "standing": "active", "class": class, "review_by": review_by, "left_at": null,
+            "status": "active", "class": class, "review_by": review_by, "left_at": null,
         }),
         ClientStatus::Closed { since } => json!({
-            "standing": "closed", "class": null, "review_by": null, "left_at": since,
+            "status": "closed", "class": null, "review_by": null, "left_at": since,
         }),
     }
 }

@@ -5,7 +5,7 @@
 
 use super::wallets::journal_entries;
 use crate::{Column, FoldError, LoggedEvent, Report, Row, Rows};
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Asset,
     account::{JournalEntry, LedgerAccount, Purpose},
@@ -20,12 +20,7 @@ pub static DAILY_BALANCES: Report = Report {
     owner: None,
     columns: &[
         Column::text("day", "2026-01-31", "The day, in UTC.").filterable(),
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What is held: a network and a currency on it.",
-        )
-        .filterable(),
+        Column::asset("asset", "What is held: a network and a currency on it.").filterable(),
         Column::amount("held", "How much all wallets held at the end of the day."),
         Column::amount(
             "shortfall",
@@ -37,11 +32,6 @@ pub static DAILY_BALANCES: Report = Report {
             "How much came in. What wallets sent to each other doesn't count.",
         ),
         Column::amount("sent", "How much went out, with network fees."),
-        Column::json(
-            "wallets",
-            r#"{"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f":{"held":"50","shortfall":"0","received":"0","sent":"7"}}"#,
-            "The same for each wallet, by its id. Here counts what wallets sent to each other.",
-        ),
     ],
     fold,
 };
@@ -69,24 +59,11 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
 
 /// Returns the row of a new day, on which nothing was booked yet. Balances are those of the day before.
 fn next_day(day: &str, asset: Asset, before: Option<&Row>) -> Value {
-    let wallets = before.and_then(|row| row.get("wallets").as_object()).into_iter().flatten();
-    let wallets = wallets.filter_map(|(wallet, balance)| {
-        let [held, shortfall] =
-            [balance.get("held")?.as_str()?, balance.get("shortfall")?.as_str()?];
-        let is_empty = held == "0" && shortfall == "0";
-        (!is_empty).then(|| (wallet.clone(), unchanged_balance(held, shortfall)))
-    });
-    let wallets: Map<_, _> = wallets.collect();
     let [held, shortfall] =
         ["held", "shortfall"].map(|column| before.map_or("0", |row| row.text(column)));
     json!({
         "day": day, "asset": asset, "held": held, "shortfall": shortfall, "received": "0", "sent": "0",
-        "wallets": wallets,
     })
-}
-
-fn unchanged_balance(held: &str, shortfall: &str) -> Value {
-    json!({ "held": held, "shortfall": shortfall, "received": "0", "sent": "0" })
 }
 
 /// Books an entry on a day's row. `None` if an amount would be above 2^128.
@@ -94,16 +71,8 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
     let JournalEntry { debit, credit, amount, purpose } = entry;
     let add_amount = |sum: Amount| sum.checked_add(*amount);
     for (account, side, is_debit) in [(debit, "received", true), (credit, "sent", false)] {
-        let LedgerAccount::Custody(wallet) = account else { continue };
-        let id = wallet.to_string();
-        let id = id.as_str();
-        let wallets = row.0.get_mut("wallets")?.as_object_mut()?;
-        wallets.entry(id).or_insert_with(|| unchanged_balance("0", "0"));
-        // The balance of all wallets together, and the wallet's own.
-        for path in [&[][..], &["wallets", id]] {
-            change_balance(row, path, *amount, is_debit)?;
-        }
-        row.change_amount(&["wallets", id, side], add_amount)?;
+        let LedgerAccount::Custody(_) = account else { continue };
+        change_balance(row, *amount, is_debit)?;
         if *purpose != Purpose::Sweep {
             row.change_amount(&[side], add_amount)?;
         }
@@ -113,13 +82,13 @@ fn book(row: &mut Row, entry: &JournalEntry) -> Option<()> {
 
 /// Changes `held` and `shortfall`. An incoming amount reduces the shortfall first, and the rest is held. An outgoing
 /// amount reduces what is held first, and the rest becomes a shortfall.
-fn change_balance(row: &mut Row, path: &[&str], amount: Amount, comes_in: bool) -> Option<()> {
+fn change_balance(row: &mut Row, amount: Amount, comes_in: bool) -> Option<()> {
     let (increased, reduced) = if comes_in { ("held", "shortfall") } else { ("shortfall", "held") };
     let mut rest = amount;
-    row.change_amount(&[path, &[reduced]].concat(), |sum| {
+    row.change_amount(&[reduced], |sum| {
         let part = sum.min(rest);
         rest = rest.checked_sub(part)?;
         sum.checked_sub(part)
     })?;
-    row.change_amount(&[path, &[increased]].concat(), |sum| sum.checked_add(rest))
+    row.change_amount(&[increased], |sum| sum.checked_add(rest))
 }

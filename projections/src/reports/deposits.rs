@@ -31,13 +31,9 @@ pub static DEPOSITS: Report = Report {
         Column::text("wallet_label", "Main treasury", "What people call the wallet.")
             .computed("SELECT label FROM wallets WHERE wallets.wallet = deposits.wallet")
             .optional(),
-        Column::text(
-            "address",
-            "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
-            "The address at which the deposit arrived.",
-        ).found_by(Lookup::Whole)
+        Column::address("address", "The address at which the deposit arrived.").found_by(Lookup::Whole)
         .filterable(),
-        Column::text("asset", "litecoin-regtest/ltc", "What was paid.").filterable(),
+        Column::asset("asset", "What was paid.").filterable(),
         Column::amount("amount", "How much was paid."),
         VALUE,
         CURRENCY,
@@ -63,11 +59,7 @@ pub static DEPOSITS: Report = Report {
         )
         .filterable(),
         Column::integer("block_height", "The number of the block that contains the payment."),
-        Column::text(
-            "block_hash",
-            "00000000000000000002f3a1b4c5d6e7f8091a2b3c4d5e6f708192a3b4c5d6e7",
-            "That block's hash.",
-        ),
+        Column::hash("block_hash", "That block's hash."),
         Column::integer(
             "confirmations",
             "How many blocks had confirmed the payment when it was final.",
@@ -92,6 +84,10 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     let (Stream::Deposit(id), Event::Deposit(event)) = (happened.stream, happened.event) else {
         return Ok(());
     };
+    let set_state = |state: &str, changes: Value| {
+        rows.update(&[&id], changes)?;
+        rows.update(&[&id], json!({ "state": state, "changed_at": happened.time }))
+    };
     match event {
         E::DepositSeen(seen) => rows.insert(json!({
             "deposit": id, "seen_at": happened.time, "wallet": seen.wallet,
@@ -100,39 +96,22 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             "block_height": seen.block.height, "block_hash": seen.block.hash,
             "state": "confirming", "changed_at": happened.time,
         })),
-        E::Matured(matured) => rows.update(
-            &[&id],
-            json!({
-                "confirmations": matured.confirmations, "state": "checking",
-                "changed_at": happened.time,
-            }),
-        ),
-        E::Credited(credited) => rows.update(
-            &[&id],
-            json!({
-                "confirmations": credited.confirmations, "state": "credited",
-                "changed_at": happened.time,
-            }),
-        ),
-        E::Withheld(withheld) => rows.update(
-            &[&id],
-            json!({
-                "account": withheld.account, "state": withheld.ending.name(),
-                "changed_at": happened.time,
-            }),
-        ),
-        E::Reorganised(_) => rows.update(
-            &[&id],
-            json!({
-                "confirmations": Value::Null, "state": "reorganised", "changed_at": happened.time,
-            }),
-        ),
-        E::SeenAgain(SeenAgain { seen }) => rows.update(
-            &[&id],
+        E::Matured(matured) => {
+            set_state("checking", json!({ "confirmations": matured.confirmations }))
+        }
+        E::Credited(credited) => {
+            set_state("credited", json!({ "confirmations": credited.confirmations }))
+        }
+        E::Withheld(withheld) => {
+            set_state(withheld.ending.name(), json!({ "account": withheld.account }))
+        }
+        E::Reorganised(_) => set_state("reorganised", json!({ "confirmations": null })),
+        E::SeenAgain(SeenAgain { seen }) => set_state(
+            "confirming",
             json!({
                 "wallet": seen.wallet, "account": seen.account, "address": seen.address,
                 "asset": seen.asset, "amount": seen.amount, "block_height": seen.block.height,
-                "block_hash": seen.block.hash, "state": "confirming", "changed_at": happened.time,
+                "block_hash": seen.block.hash,
             }),
         ),
     }?;

@@ -14,9 +14,7 @@ pub static DESTINATIONS: Report = Report {
     key: &["address", "network"],
     owner: None,
     columns: &[
-        Column::text("address", "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", "The address.")
-            .filterable()
-            .found_by(Lookup::Whole),
+        Column::address("address", "The address.").filterable().found_by(Lookup::Whole),
         Column::text("network", "litecoin-regtest", "The blockchain on which the address is.")
             .filterable(),
         Column::text(
@@ -91,8 +89,7 @@ fn follow_policy(rows: &Rows<'_>, policy: &Policy, now: Timestamp) -> Result<(),
 
 /// Replaces what was counted of a transfer with what it has paid now. `None`: the blockchain dropped it.
 fn count_payment(rows: &Rows<'_>, id: TransferId, paid: Option<Amount>) -> Result<(), FoldError> {
-    let transfers = rows.of_report(&TRANSFERS);
-    let transfer = transfers.find(&[&id])?.ok_or_else(|| transfers.missing(&[&id]))?;
+    let transfer = rows.of_report(&TRANSFERS).get(&[&id])?;
     // A move between our wallets has no client, and pays nobody.
     if transfer.get("client").is_null() {
         return Ok(());

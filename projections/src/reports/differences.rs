@@ -20,7 +20,7 @@ pub static DIFFERENCES: Report = Report {
             "What differs, in words.",
         ),
         Column::json(
-            "what",
+            "kind",
             r#"{"balance":{"wallet":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f","asset":"litecoin-regtest/ltc","ledger":"5","chain":"4"}}"#,
             "What each of the two records says.",
         ),
@@ -39,7 +39,7 @@ pub static DIFFERENCES: Report = Report {
         match event {
             ReconciliationEvent::DifferenceFound(difference) => rows.insert(json!({
                 "difference": difference.difference, "found_at": happened.time,
-                "about": difference.what.about().to_string(), "what": difference.what,
+                "about": difference.kind.about().to_string(), "kind": difference.kind,
                 "owner": difference.owner,
             })),
             ReconciliationEvent::DifferenceResolved(resolved) => rows.update(

@@ -27,11 +27,7 @@ pub static ENTRIES: Report = Report {
             "person:0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f",
             "Who gave the command: a person, or a background job of the server.",
         ),
-        Column::text(
-            "leaf",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-            "The entry's hash in the log's Merkle tree (SHA-256).",
-        ),
+        Column::hash("leaf", "The entry's hash in the log's Merkle tree (SHA-256)."),
     ],
     fold: |rows, happened| {
         rows.insert(json!({

@@ -4,7 +4,7 @@ use crate::{Column, Report};
 use serde_json::json;
 use strongroom_domain::{
     Event,
-    subjects::{Erased, ErasureDeferred, KeyDestroyed, Sealed, SubjectEvent},
+    subjects::{BackupKeyDestroyed, Erased, ErasureDeferred, JournalSealed, SubjectEvent},
 };
 
 pub static ERASURES: Report = Report {
@@ -56,10 +56,10 @@ pub static ERASURES: Report = Report {
                 "done_at": signed.at, "kind": "deferred", "subject": subject, "law": law,
                 "ends_at": until,
             }),
-            SubjectEvent::KeyDestroyed(KeyDestroyed { oldest_backup, signed }) => json!({
+            SubjectEvent::BackupKeyDestroyed(BackupKeyDestroyed { oldest_backup, signed }) => json!({
                 "done_at": signed.at, "kind": "key-destroyed", "ends_at": oldest_backup,
             }),
-            SubjectEvent::Sealed(Sealed { until, signed, root: _ }) => json!({
+            SubjectEvent::JournalSealed(JournalSealed { until, signed, root: _ }) => json!({
                 "done_at": signed.at, "kind": "sealed", "ends_at": until,
             }),
         })

@@ -2,7 +2,7 @@
 
 use crate::{Column, FoldError, LoggedEvent, Lookup, Report, Rows};
 use serde_json::{Value, json};
-use strongroom_domain::{Event, SignerId, Stream, key::KeyEvent as E};
+use strongroom_domain::{Event, Stream, key::KeyEvent as E};
 
 pub static KEYS: Report = Report {
     name: "keys",
@@ -64,7 +64,6 @@ pub static KEYS: Report = Report {
             .optional(),
         Column::id("culprit", "The signer that is proven to have cheated.").optional(),
         Column::time("changed_at", "When something about the key last changed."),
-        Column::rows("steps", &KEY_STEPS, "What signers did to generate the key, oldest first."),
         Column::rows("backups", &KEY_BACKUPS, "The newest backup of each signer's share."),
     ],
     fold,
@@ -186,31 +185,13 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
 }
 
 fn fold_step(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
-    let (Stream::Key(id), Event::Key(event)) = (happened.stream, happened.event) else {
-        return Ok(());
-    };
-    let (signer, step): (SignerId, &str) = match event {
-        E::RoundPublished(published) => (published.signer, "round"),
-        E::Confirmed(confirmed) => (confirmed.signer, "confirmed"),
-        E::EpochConfirmed(confirmed) => (confirmed.signer, "epoch-confirmed"),
-        E::CeremonyRequested(_)
-        | E::CeremonyApproved(_)
-        | E::Activated(_)
-        | E::Proven(_)
-        | E::CosignerProven(_)
-        | E::Assigned(_)
-        | E::CeremonyFailed(_)
-        | E::Quarantined(_)
-        | E::Halted(_)
-        | E::Released(_)
-        | E::ChangeRequested(_)
-        | E::ChangeApproved(_)
-        | E::ChangeRetried(_)
-        | E::EpochAdvanced(_)
-        | E::ChangeFailed(_)
-        | E::BackedUp(_)
-        | E::RecoveryDrilled(_)
-        | E::Retired(_) => return Ok(()),
+    let (id, signer, step) = match (happened.stream, happened.event) {
+        (Stream::Key(id), Event::Key(E::RoundPublished(round))) => (id, round.signer, "round"),
+        (Stream::Key(id), Event::Key(E::Confirmed(share))) => (id, share.signer, "confirmed"),
+        (Stream::Key(id), Event::Key(E::EpochConfirmed(share))) => {
+            (id, share.signer, "epoch-confirmed")
+        }
+        _ => return Ok(()),
     };
     rows.insert(json!({ "key": id, "taken_at": happened.time, "signer": signer, "step": step }))
 }

@@ -19,19 +19,15 @@ pub static LISTS: Report = Report {
         Column::integer("entries", "The people, companies and others in the file."),
         Column::integer("added", "Addresses that the list names from now on."),
         Column::integer("removed", "Addresses that it names no more."),
-        Column::integer("following", "Changes of the same file that later entries have."),
-        Column::text(
-            "sha256",
-            "9f2c4e0d7f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7",
-            "The file's SHA-256.",
-        ),
+        Column::integer("remaining_changes", "Changes of the same file that later entries have."),
+        Column::hash("sha256", "The file's SHA-256."),
     ],
     fold: |rows, happened| {
         let Event::List(ListEvent::ListRead(read)) = happened.event else { return Ok(()) };
         rows.insert(json!({
             "read_at": read.signed.at, "list": read.list, "published": read.published,
             "entries": read.entries, "added": read.added.len(), "removed": read.removed.len(),
-            "following": read.rest, "sha256": read.sha256,
+            "remaining_changes": read.rest, "sha256": read.sha256,
         }))
     },
 };

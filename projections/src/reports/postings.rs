@@ -1,8 +1,8 @@
 //! Every change of an account's balance, and statements: the changes of one account on some days.
 
 use crate::{
-    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, PAGE_LIMIT, Page, QueryError, Report,
-    Row, Rows, TRANSFERS, View, report::stored_number,
+    ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, QueryError, Report, Row,
+    Rows, TRANSFERS, View, report::stored_number,
 };
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
@@ -27,11 +27,7 @@ pub static POSTINGS: Report = Report {
                  WHERE accounts.account = postings.account",
             )
             .optional(),
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What the account holds: a network and a currency on it.",
-        ),
+        Column::asset("asset", "What the account holds: a network and a currency on it."),
         Column::time("time", "When the balance changed.").found_by(Lookup::Days).sortable(),
         Column::amount("received", "How much the account got."),
         Column::amount(
@@ -79,8 +75,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     } else {
         return Ok(());
     };
-    let accounts = rows.of_report(&ACCOUNTS);
-    let account = accounts.find(&[&id])?.ok_or_else(|| accounts.missing(&[&id]))?;
+    let account = rows.of_report(&ACCOUNTS).get(&[&id])?;
     let overflow = || FoldError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
     let mut row = json!({
@@ -118,8 +113,7 @@ fn cause_columns(
 }
 
 fn transfer_columns(rows: &Rows<'_>, id: TransferId, purpose: Purpose) -> Result<Value, FoldError> {
-    let transfers = rows.of_report(&TRANSFERS);
-    let transfer = transfers.find(&[&id])?.ok_or_else(|| transfers.missing(&[&id]))?;
+    let transfer = rows.of_report(&TRANSFERS).get(&[&id])?;
     Ok(json!({ "purpose": purpose, "transaction": id, "reference": transfer.get("reference") }))
 }
 
@@ -182,53 +176,26 @@ impl View<'_> {
         Ok(rows.pop().map(|(_, row)| row))
     }
 
-    /// Reads a page of a statement. The log's times never go back, so the days are a range of rows, and every query
-    /// finds its first row in an index.
+    /// Reads a page of a statement.
     pub fn statement(
         &self,
         scope: StatementScope,
         page: Page,
     ) -> Result<StatementPage, QueryError> {
-        let (start, end) = self.rows_of_days(&POSTINGS, scope.from, scope.to)?;
-        let balance_after = |last_row: u64| -> Result<Amount, QueryError> {
-            let newest = self.postings_between(scope.account, 0, last_row, Page::newest(1))?;
-            newest.first().map_or(Ok(Amount::ZERO), |(_, row)| row.read("balance"))
+        let of_account = Filter::equals("account", scope.account);
+        let balance_after = |until: Option<Date>| -> Result<Amount, QueryError> {
+            let filter = Filter { until, ..of_account.clone() };
+            let (newest, _) = self.page(&POSTINGS, &filter, Page::newest(1))?;
+            newest.first().map_or(Ok(Amount::ZERO), |row| row.read("balance"))
         };
-        let page = Page { limit: page.limit.clamp(1, PAGE_LIMIT), ..page };
-        let mut rows = self.postings_between(scope.account, start, end, page.and_one_more())?;
-        let next = page.cut(&mut rows, |(number, _)| *number);
-        Ok(StatementPage {
-            opening: balance_after(start)?,
-            closing: balance_after(end)?,
-            lines: rows.into_iter().map(|(_, row)| row).collect(),
-            next,
-        })
-    }
-
-    /// Reads a page of an account's postings after the row `start`, up to and with the row `end`. Each has its number.
-    fn postings_between(
-        &self,
-        account: AccountId,
-        mut start: u64,
-        mut end: u64,
-        page: Page,
-    ) -> Result<Vec<(u64, Row)>, QueryError> {
-        // SQLite uses only one bound on each side to search an index.
-        match page.after {
-            Some(after) if page.newest_first => end = end.min(after.saturating_sub(1)),
-            Some(after) => start = start.max(after),
-            None => {}
-        }
-        let order = if page.newest_first { "DESC" } else { "ASC" };
-        let condition = format!(
-            " INDEXED BY postings_by_account WHERE account = ? AND row > ? AND row <= ? ORDER BY row {order} LIMIT ?"
-        );
-        let values = vec![
-            Cell::Text(account.to_string()),
-            Cell::Integer(stored_number(start)),
-            Cell::Integer(stored_number(end)),
-            Cell::Integer(page.limit.into()),
-        ];
-        self.select(&POSTINGS, &condition, values)
+        // No day is before the first of 1970.
+        let opening = match scope.from.filter(|from| from.minus(1) != *from) {
+            Some(from) => balance_after(Some(from.minus(1)))?,
+            None => Amount::ZERO,
+        };
+        let closing = balance_after(scope.to)?;
+        let days = Filter { since: scope.from, until: scope.to, ..of_account };
+        let (lines, next) = self.page(&POSTINGS, &days, page)?;
+        Ok(StatementPage { opening, closing, lines, next })
     }
 }

@@ -29,8 +29,8 @@ pub static PRICES: Report = Report {
     owner: None,
     columns: &[
         Column::time("recorded_at", "When the price was recorded."),
-        Column::text("asset", "litecoin-regtest/ltc", "What has this price.").filterable(),
-        Column::text("reference", "usd", "The currency of the price."),
+        Column::asset("asset", "What has this price.").filterable(),
+        Column::text("currency", "usd", "The currency of the price."),
         Column::amount(
             "minor_units",
             "The price of one whole unit of the asset, in the currency's smallest unit, such as \
@@ -41,7 +41,7 @@ pub static PRICES: Report = Report {
     fold: |rows, happened| {
         let Event::Price(PriceEvent::Quoted(quoted)) = happened.event else { return Ok(()) };
         rows.insert(json!({
-            "recorded_at": happened.time, "asset": quoted.asset, "reference": quoted.reference,
+            "recorded_at": happened.time, "asset": quoted.asset, "currency": quoted.currency,
             "minor_units": quoted.minor_units, "at": quoted.at,
         }))
     },
@@ -58,7 +58,7 @@ pub(super) fn valuation(
     let misfit =
         |error: serde_json::Error| FoldError::Misfit(format!("the price of {asset}: {error}"));
     let quote = json!({
-        "asset": asset, "reference": price.get("reference"), "minor_units": price.get("minor_units"),
+        "asset": asset, "currency": price.get("currency"), "minor_units": price.get("minor_units"),
         "at": price.get("at"),
     });
     let prices: Prices =
@@ -75,6 +75,6 @@ pub(super) fn valuation(
 pub(super) fn value_columns(valuation: Option<&Valuation>) -> Value {
     json!({
         "value": valuation.map(|valuation| valuation.value),
-        "currency": valuation.map(|valuation| &valuation.reference),
+        "currency": valuation.map(|valuation| &valuation.currency),
     })
 }

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
     Amount, Bytes, Event, PersonId, Stream,
-    proposal::{Booking, ProposalEvent as E, Subject},
+    proposal::{Approved, Booking, Declined, ProposalEvent as E, Subject},
 };
 
 pub static PROPOSALS: Report = Report {
@@ -20,9 +20,8 @@ pub static PROPOSALS: Report = Report {
     owner: None,
     columns: &[
         Column::id("proposal", "The proposal's id.").found_by(Lookup::ShortId),
-        Column::text(
+        Column::hash(
             "leaf",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
             "The hash of the log entry that opened the proposal. What approvers sign contains it.",
         ),
         Column::time("opened_at", "When the proposal was opened.").found_by(Lookup::Days),
@@ -48,20 +47,14 @@ pub static PROPOSALS: Report = Report {
             .found_by(Lookup::Through(&WALLETS))
             .filterable()
             .optional(),
-        Column::text("asset", "litecoin-regtest/ltc", "What the transfer pays.")
-            .filterable()
-            .optional(),
+        Column::asset("asset", "What the transfer pays.").filterable().optional(),
         Column::amount("amount", "How much the transfer pays.").optional(),
         VALUE,
         CURRENCY,
-        Column::text(
-            "destination",
-            "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
-            "The address that the transfer pays.",
-        )
-        .found_by(Lookup::Whole)
-        .filterable()
-        .optional(),
+        Column::address("destination", "The address that the transfer pays.")
+            .found_by(Lookup::Whole)
+            .filterable()
+            .optional(),
         Column::text(
             "reference",
             "payout-4711",
@@ -89,10 +82,10 @@ pub static PROPOSALS: Report = Report {
                 "expired",
                 "cancelled",
                 "fulfilled",
-                "burnt",
+                "voided",
                 "vetoed",
             ],
-            "`open`: people can answer. `fulfilled`: what was approved has happened. `burnt`: it \
+            "`open`: people can answer. `fulfilled`: what was approved has happened. `voided`: it \
              was approved, but failed. `vetoed`: an officer stopped it after the approval.",
         )
         .filterable(),
@@ -127,11 +120,7 @@ pub static ANSWERS: Report = Report {
         Column::one_of("answer", &["approve", "decline"], "What the person answered."),
         Column::id("approver", "The person who answered."),
         Column::boolean("program", "Whether the approver is a program, not a human being."),
-        Column::text(
-            "key",
-            "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",
-            "The public key with which the person signed, in hex.",
-        ),
+        Column::hash("key", "The public key with which the person signed, in hex."),
         Column::text(
             "signature",
             "e5564300c360ac729086e2cc806e828a84877f1eb8e5d974d873e065224901555fb8821590a33bac",
@@ -169,7 +158,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::Expired(_) => close("expired", Value::Null),
         E::Cancelled(_) => close("cancelled", Value::Null),
         E::Fulfilled(_) => close("fulfilled", Value::Null),
-        E::Burnt(burnt) => close("burnt", json!(burnt.reason)),
+        E::Voided(voided) => close("voided", json!(voided.reason)),
     }
 }
 
@@ -180,8 +169,7 @@ fn subject_columns(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldErro
     }
     let Subject::Transfer(proposed) = subject else { return Ok(json!({})) };
     let id = proposed.intent.transfer;
-    let transfers = rows.of_report(&TRANSFERS);
-    let transfer = transfers.find(&[&id])?.ok_or_else(|| transfers.missing(&[&id]))?;
+    let transfer = rows.of_report(&TRANSFERS).get(&[&id])?;
     let copied = [
         "transaction",
         "client",
@@ -201,13 +189,7 @@ fn shortened(subject: &Subject) -> Value {
     if let Subject::Book(booking) = subject
         && booking.accounts() > Booking::MAX_LISTED
     {
-        let reference = booking.reference.clone();
-        let order = Booking {
-            reference,
-            ordered: booking.ordered,
-            from: BTreeMap::new(),
-            to: BTreeMap::new(),
-        };
+        let order = Booking { from: BTreeMap::new(), to: BTreeMap::new(), ..booking.clone() };
         return json!(Subject::Book(order));
     }
     json!(subject)
@@ -216,11 +198,10 @@ fn shortened(subject: &Subject) -> Value {
 /// The column `booking`. Both sides have the same sums, so only one is added up.
 fn booking_size(rows: &Rows<'_>, subject: &Subject) -> Result<Value, FoldError> {
     let Subject::Book(booking) = subject else { return Ok(Value::Null) };
-    let accounts = rows.of_report(&ACCOUNTS);
     let overflow = || FoldError::Misfit("a booking moves more than 2^128 base units".to_owned());
     let mut sums: BTreeMap<String, Amount> = BTreeMap::new();
     for (id, amount) in &booking.from {
-        let account = accounts.find(&[id])?.ok_or_else(|| accounts.missing(&[id]))?;
+        let account = rows.of_report(&ACCOUNTS).get(&[id])?;
         let sum = sums.entry(account.text("asset").to_owned()).or_default();
         *sum = sum.checked_add(*amount).ok_or_else(overflow)?;
     }
@@ -238,28 +219,11 @@ fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
             "program": program, "key": key, "signature": signature,
         }))
         };
-    match event {
-        E::Approved(approval) => insert(
-            "approve",
-            approval.approver,
-            approval.program,
-            &approval.key,
-            approval.evidence.signature(),
-        ),
-        E::Declined(refusal) => insert(
-            "decline",
-            refusal.approver,
-            refusal.program,
-            &refusal.key,
-            refusal.evidence.signature(),
-        ),
-        E::Opened(_)
-        | E::QuorumReached(_)
-        | E::Vetoed(_)
-        | E::Rejected(_)
-        | E::Expired(_)
-        | E::Cancelled(_)
-        | E::Fulfilled(_)
-        | E::Burnt(_) => Ok(()),
+    if let E::Approved(Approved { approver, program, key, evidence, .. }) = event {
+        insert("approve", *approver, *program, key, evidence.signature())
+    } else if let E::Declined(Declined { approver, program, key, evidence, .. }) = event {
+        insert("decline", *approver, *program, key, evidence.signature())
+    } else {
+        Ok(())
     }
 }

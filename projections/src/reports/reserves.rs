@@ -37,12 +37,7 @@ pub static RESERVES: Report = Report {
              and what wallets hold whose keys haven't signed.",
         )
         .optional(),
-        Column::text(
-            "root",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-            "The hash to which every client's file leads.",
-        )
-        .optional(),
+        Column::hash("root", "The hash to which every client's file leads.").optional(),
     ],
     fold: |rows, happened| {
         let Event::Reserves(event) = happened.event else { return Ok(()) };

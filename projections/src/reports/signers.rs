@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 use strongroom_domain::{
     Event, SignerId, Stream,
     charter::{CharterEvent, SignerChange},
-    labels::{LabelChanged, LabelEvent, Labelled},
+    labels::Labelled,
     signer::{Running, SignerEvent as E},
 };
 
@@ -22,9 +22,8 @@ pub static SIGNERS: Report = Report {
             .found_by(Lookup::Part)
             .optional()
             .sortable(),
-        Column::text(
+        Column::hash(
             "identity_key",
-            "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a",
             "The public key by which the server and other signers know this one, in hex (Ed25519).",
         ),
         Column::boolean(
@@ -47,12 +46,8 @@ pub static SIGNERS: Report = Report {
         Column::text("quarantined_reason", "The machine was stolen.", "Why it was quarantined.")
             .optional(),
         Column::boolean("retired", "Whether a quorum retired the signer."),
-        Column::text(
-            "program",
-            "9f86d081884c7d659a2feaa0c55ad015a3bf4f1b2b0b822cd15d6c15b0f00a08",
-            "The SHA-256 of the program that the signer last said it runs.",
-        )
-        .optional(),
+        Column::hash("program", "The SHA-256 of the program that the signer last said it runs.")
+            .optional(),
         Column::text(
             "program_name",
             "1.0.0",
@@ -96,13 +91,8 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             SignerChange::Enrol(_) => Ok(()),
         };
     }
-    if let Event::Label(LabelEvent::LabelChanged(LabelChanged {
-        labelled: Labelled::Signer(id),
-        label,
-        ..
-    })) = happened.event
-    {
-        return rows.update(&[id], json!({ "label": label }));
+    if let Some((Labelled::Signer(id), label)) = happened.new_label() {
+        return rows.update(&[&id], label);
     }
     let (Stream::Signer(id), Event::Signer(event)) = (happened.stream, happened.event) else {
         return Ok(());

@@ -1,11 +1,11 @@
 //! Transfers, their attempts, and what signers answered about them. The columns have the API's names: `transaction`
-//! is a transfer's id, and `transaction_id` the id of one of its transactions on the blockchain.
+//! is a transfer's id, and `txid` the id of one of its transactions on the blockchain.
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
 use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    Amount, Bytes, Event, Intent, PersonId, Stream,
+    Amount, Bytes, Event, Intent, Stream,
     deposit::BlockRef,
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
@@ -46,20 +46,12 @@ pub static TRANSFERS: Report = Report {
         Column::text("wallet_label", "Main treasury", "What people call the wallet.")
             .computed("SELECT label FROM wallets WHERE wallets.wallet = transfers.wallet")
             .optional(),
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What is paid: a network and a currency on it.",
-        ).filterable(),
+        Column::asset("asset", "What is paid: a network and a currency on it.").filterable(),
         Column::text("network", "litecoin-regtest", "The blockchain on which it is paid."),
         Column::amount("amount", "How much is paid."),
  VALUE, CURRENCY,
         Column::boolean("includes_fee", "Whether the network's fee comes out of `amount`."),
-        Column::text(
-            "destination",
-            "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs",
-            "The address that is paid.",
-        ).found_by(Lookup::Whole)
+        Column::address("destination", "The address that is paid.").found_by(Lookup::Whole)
         .filterable(),
         Column::text(
             "destination_label",
@@ -121,11 +113,7 @@ pub static TRANSFERS: Report = Report {
         .sortable(),
         Column::time("changed_at", "When the state last changed.").sortable(),
         Column::integer("attempt", "The number of the newest attempt to pay.").optional(),
-        Column::text(
-            "transaction_id",
-            "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7",
-            "The id of the signed transaction on the blockchain.",
-        )
+        Column::hash("txid", "The id of the signed transaction on the blockchain.")
         .optional(),
         Column::text(
             "rule",
@@ -137,11 +125,7 @@ pub static TRANSFERS: Report = Report {
             .optional(),
         Column::integer("block_height", "The number of the block that contains the transaction.")
             .optional(),
-        Column::text(
-            "block_hash",
-            "00000000000000000002f3a1b4c5d6e7f8091a2b3c4d5e6f708192a3b4c5d6e7",
-            "That block's hash.",
-        )
+        Column::hash("block_hash", "That block's hash.")
         .optional(),
         Column::amount("paid", "How much arrived.").optional(),
         Column::amount("fee", "How much the network took.").optional(),
@@ -171,13 +155,9 @@ pub static ATTEMPTS: Report = Report {
         Column::id("key", "The key that signs."),
         Column::ids("signers", "The signers that are asked to sign."),
         Column::text("raw", "02000000000101", "The signed transaction, in hex.").optional(),
-        Column::text(
-            "transaction_id",
-            "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7",
-            "The signed transaction's id on the blockchain.",
-        )
-        .filterable()
-        .optional(),
+        Column::hash("txid", "The signed transaction's id on the blockchain.")
+            .filterable()
+            .optional(),
         Column::time("signed_at", "When the transaction was signed.").optional(),
         Column::time("broadcast_at", "When a node of the network accepted the transaction.")
             .optional(),
@@ -243,8 +223,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
             let intent = &requested.intent;
             let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
-            let new = NewTransfer { intent, maker: None, decision, delay_s: 0, priced };
-            insert(rows, happened, &new)?;
+            insert(rows, happened, intent, &decision, priced.as_ref())?;
             set_state("approved", json!({ "approved_at": happened.time }))
         }
         E::Cleared(_) => set_state("awaiting-approval", json!({})),
@@ -252,9 +231,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
             set_state("signing", json!({ "attempt": attempt.attempt }))
         }
-        E::AttemptSigned(signed) => {
-            set_state("signed", json!({ "transaction_id": signed.transaction }))
-        }
+        E::AttemptSigned(signed) => set_state("signed", json!({ "txid": signed.transaction })),
         E::AttemptBroadcast(_) => set_state("broadcast", json!({})),
         E::Confirmed(Confirmed { attempt, transaction, block, paid, fee, .. }) => {
             set_state("confirmed", in_block(*attempt, transaction, block, *paid, *fee))
@@ -298,50 +275,39 @@ fn insert_payment(
     requested: &Requested,
 ) -> Result<(), FoldError> {
     let Requested { intent, maker, decision, .. } = requested;
-    let delay_s = decision.delay_s;
-    let priced = decision.priced.clone();
-    let new =
-        NewTransfer { intent, maker: Some(*maker), decision: json!(decision), delay_s, priced };
-    insert(rows, happened, &new)?;
-    let id = intent.transfer;
-    rows.update(&[&id], json!({ "client": requested.client, "proposal": requested.proposal }))?;
-    if requested.cleared_until.is_some() {
-        rows.update(&[&id], json!({ "state": "checking" }))?;
-    }
-    Ok(())
+    insert(rows, happened, intent, &json!(decision), decision.priced.as_ref())?;
+    let state = if requested.cleared_until.is_some() { "checking" } else { "awaiting-approval" };
+    let changes = json!({
+        "client": requested.client, "proposal": requested.proposal, "maker": maker,
+        "delay_s": decision.delay_s, "state": state,
+    });
+    rows.update(&[&intent.transfer], changes)
 }
 
-/// The columns in which a payment and a move between our wallets differ.
-struct NewTransfer<'a> {
-    intent: &'a Intent,
-    maker: Option<PersonId>,
-    decision: Value,
-    delay_s: u64,
-    priced: Option<Valuation>,
-}
-
+/// Adds the columns that a payment and a move between our wallets have in common.
 fn insert(
     rows: &Rows<'_>,
     happened: &LoggedEvent<'_>,
-    new: &NewTransfer<'_>,
+    intent: &Intent,
+    decision: &Value,
+    priced: Option<&Valuation>,
 ) -> Result<(), FoldError> {
-    let NewTransfer { intent, maker, decision, delay_s, priced } = new;
     rows.insert(json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
-        "fee_cap": intent.fee_cap, "maker": maker, "decision": decision, "delay_s": delay_s, "state": "awaiting-approval",
+        "fee_cap": intent.fee_cap, "decision": decision, "delay_s": 0, "state": "approved",
         "changed_at": happened.time,
     }))?;
-    rows.update(&[&intent.transfer], value_columns(priced.as_ref()))
+    rows.update(&[&intent.transfer], value_columns(priced))
 }
 
 /// The columns about the attempt that is in a block.
 fn in_block(attempt: u32, transaction: &str, block: &BlockRef, paid: Amount, fee: Amount) -> Value {
     json!({
-        "attempt": attempt, "transaction_id": transaction, "block_height": block.height,
+        "attempt": attempt, "txid": transaction, "block_height": block.height,
         "block_hash": block.hash, "paid": paid, "fee": fee,
     })
 }
@@ -359,40 +325,25 @@ fn fold_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldE
     };
     let add_signed = |attempt: u32, raw: &Bytes, transaction: &str| {
         let signed = json!({
-            "raw": raw, "transaction_id": transaction, "signed_at": happened.time,
+            "raw": raw, "txid": transaction, "signed_at": happened.time,
         });
         rows.update(&[&id, &attempt], signed)
     };
-    match event {
-        E::AttemptAuthorised(attempt) => authorise(attempt, "payment"),
-        E::ReturnAuthorised(returned) => match returned.returns {
+    if let E::AttemptAuthorised(attempt) = event {
+        authorise(attempt, "payment")
+    } else if let E::ReturnAuthorised(returned) = event {
+        match returned.returns {
             ReturnPurpose::Cancellation => authorise(&returned.attempt, "cancellation"),
             ReturnPurpose::Child { .. } => authorise(&returned.attempt, "child"),
-        },
-        E::AttemptSigned(signed) => add_signed(signed.attempt, &signed.raw, &signed.transaction),
-        E::AttemptFound(attempt) => add_signed(attempt.attempt, &attempt.raw, &attempt.transaction),
-        E::AttemptBroadcast(broadcast) => {
-            rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": happened.time }))
         }
-        E::Requested(_)
-        | E::MoveRequested(_)
-        | E::Refused(_)
-        | E::Cleared(_)
-        | E::Approved(_)
-        | E::AttemptRefused(_)
-        | E::PartiallySigned(_)
-        | E::FeeCapRaised(_)
-        | E::AbandonmentApproved(_)
-        | E::Confirmed(_)
-        | E::Reorganised(_)
-        | E::Settled(_)
-        | E::Abandoned(_)
-        | E::Lapsed(_)
-        | E::Failed(_)
-        | E::Rejected(_)
-        | E::Cancelled(_)
-        | E::Expired(_)
-        | E::Stopped(_) => Ok(()),
+    } else if let E::AttemptSigned(signed) = event {
+        add_signed(signed.attempt, &signed.raw, &signed.transaction)
+    } else if let E::AttemptFound(attempt) = event {
+        add_signed(attempt.attempt, &attempt.raw, &attempt.transaction)
+    } else if let E::AttemptBroadcast(broadcast) = event {
+        rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": happened.time }))
+    } else {
+        Ok(())
     }
 }
 

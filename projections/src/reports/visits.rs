@@ -25,7 +25,7 @@ pub static VISITS: Report = Report {
         Column::time("visited_at", "When it was, by the signer's clock."),
         Column::time("recorded_at", "When its answers were recorded."),
         Column::ids("custodians", "The people who unlocked the signer."),
-        Column::integer("read", "The last log entry that the signer had read."),
+        Column::integer("log_position", "The last log entry that the signer had read."),
         Column::text(
             "seal",
             "004417",
@@ -52,7 +52,7 @@ pub static VISITS: Report = Report {
         rows.insert(json!({
             "signer": visited.signer, "number": visited.number, "visited_at": visited.at,
             "recorded_at": happened.time, "custodians": visited.custodians,
-            "read": visited.head.position, "seal": visited.seal,
+            "log_position": visited.head.position, "seal": visited.seal,
             "seal_before": previous_seal.filter(|seal| *seal != json!(visited.seal)),
             "signed": signed(visited), "refused": refused(visited),
         }))

@@ -7,7 +7,7 @@ use serde_json::json;
 use strongroom_domain::{
     Asset, Branch, Event, GAP_LIMIT, Stream,
     account::{AccountEvent, JournalEntry, LedgerAccount},
-    labels::{LabelChanged, LabelEvent, Labelled},
+    labels::Labelled,
     wallet::WalletEvent,
 };
 
@@ -61,11 +61,7 @@ pub static HOLDINGS: Report = Report {
     owner: None,
     columns: &[
         Column::id("wallet", "The wallet's id."),
-        Column::text(
-            "asset",
-            "litecoin-regtest/ltc",
-            "What is held: a network and a currency on it.",
-        ),
+        Column::asset("asset", "What is held: a network and a currency on it."),
         Column::object("custody", SIDES, "How much is held: debits minus credits."),
     ],
     fold: |rows, happened| {
@@ -85,9 +81,7 @@ pub static ADDRESSES: Report = Report {
             .found_by(Lookup::Through(&WALLETS))
             .filterable(),
         Column::time("derived_at", "When the address was created.").found_by(Lookup::Days),
-        Column::text("address", "rltc1q9v5wf6zwnqv9f2w5mqkzl0n4d8qztc7y2kmqhs", "The address.")
-            .found_by(Lookup::Whole)
-            .filterable(),
+        Column::address("address", "The address.").found_by(Lookup::Whole).filterable(),
         Column::one_of(
             "branch",
             &["deposit", "change"],
@@ -133,6 +127,9 @@ const BEYOND_GAP: &str = "branch = 'deposit' AND number >= 20 AND NOT EXISTS (
 const _: () = assert!(GAP_LIMIT == 20, "BEYOND_GAP and the description contain this number");
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
+    if let Some((Labelled::Wallet(id), label)) = happened.new_label() {
+        return rows.update(&[&id], label);
+    }
     match (happened.stream, happened.event) {
         (Stream::Wallet(id), Event::Wallet(WalletEvent::Created(created))) => rows.insert(json!({
             "wallet": id, "created_at": happened.time, "network": created.network, "key": created.key,
@@ -147,9 +144,6 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
         }
         (Stream::Wallet(id), Event::Wallet(WalletEvent::RotationApproved(approved))) => {
             rows.update(&[&id], json!({ "successor": approved.rotation.successor }))
-        }
-        (_, Event::Label(LabelEvent::LabelChanged(LabelChanged { labelled: Labelled::Wallet(id), label, .. }))) => {
-            rows.update(&[id], json!({ "label": label }))
         }
         // Of all other events, only those with journal entries matter. The rest of a wallet's are about UTXOs and
         // nonces, which no report shows.

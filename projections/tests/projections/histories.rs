@@ -17,7 +17,8 @@ use strongroom_domain::{
     statement::Answer,
     transfer::{AttemptSigned, Stopped, TransferEvent},
 };
-use strongroom_store::{MemoryLog, Position};
+use strongroom_store::Position;
+use strongroom_test_log::MemoryLog;
 use uuid::Uuid;
 
 /// An institution with keys, wallets, accounts and addresses, on a log in memory.

@@ -15,8 +15,8 @@ use strongroom_domain::{
 };
 use strongroom_projections::{
     ACCOUNTS, ADDRESSES, ATTEMPTS, CHARTER, DAILY_BALANCES, DEPOSITS, DESTINATIONS, ENTRIES,
-    Filter, HOLDINGS, HOLDS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS, RESERVES,
-    Report, Row, SIGNERS, TRANSFERS, WALLETS,
+    Filter, HOLDINGS, HOLDS, KEY_STEPS, KEYS, POLICIES, PROPOSALS, Page, Projections, REFUSALS,
+    RESERVES, Report, Row, SIGNERS, TRANSFERS, WALLETS,
 };
 
 /// Transfer 1 is final, 2 waits for answers, 3 was refused by the policy, and 4 failed.
@@ -95,10 +95,7 @@ async fn a_transfer_has_its_attempts_refusals_and_entries() {
     let verdicts = paid.get("decision")["verdicts"].as_array().unwrap();
     assert!(verdicts.iter().all(|verdict| verdict["passed"] == true));
     assert_eq!((paid.text("paid"), paid.text("fee")), ("100000", "700"));
-    assert_eq!(
-        (paid.get("block_height"), paid.text("transaction_id")),
-        (&json!(1), &*"ab".repeat(32))
-    );
+    assert_eq!((paid.get("block_height"), paid.text("txid")), (&json!(1), &*"ab".repeat(32)));
     let proposal = row(&projections, &PROPOSALS, question(1));
     assert_eq!(proposal.text("state"), "fulfilled");
     let answers = proposal.get("answers").as_array().unwrap();
@@ -199,7 +196,8 @@ async fn keys_signers_addresses_and_deposits_are_listed() {
     assert!(
         keys.iter().all(|key| key.text("state") == "active" && !key.text("public_key").is_empty())
     );
-    assert_eq!(keys[0].get("steps").as_array().unwrap().len(), 6);
+    let steps = rows(&projections, &KEY_STEPS, Filter::equals("key", keys[0].text("key")));
+    assert_eq!(steps.len(), 6);
     assert_eq!(keys[0].get("backups"), &json!([]));
     let signers = all_rows(&SIGNERS);
     assert_eq!((signers.len(), signers[0].get("keys")), (4, &json!([LTC.key()])));
@@ -316,17 +314,12 @@ async fn a_sorted_list_is_paged_both_ways_without_holes() {
 }
 
 #[tokio::test]
-async fn a_day_has_what_each_wallet_held_and_what_came_and_went() {
+async fn a_day_has_what_was_held_and_what_came_and_went() {
     let (_, projections, _directory) = request().await;
     let days = rows(&projections, &DAILY_BALANCES, Filter::equals("asset", "litecoin-regtest/ltc"));
     let [day] = days.as_slice() else { panic!("{days:?}") };
     let figures = ["held", "received", "sent"].map(|name| day.text(name).to_owned());
     assert_eq!(figures, ["899300", "1000000", "100700"]);
-    let wallet = &day.get("wallets")[LTC.wallet().to_string()];
-    assert_eq!(
-        wallet,
-        &json!({ "held": "899300", "shortfall": "0", "received": "1000000", "sent": "100700" })
-    );
 }
 
 #[tokio::test]

@@ -1,155 +1,237 @@
-//! `as-of`: shows the state at a position or time.
+//! `as-of`: shows the state of a verified log at a position or time, from the entries and not from a read model.
 
-use crate::output::{Output, Progress, both_sides, print_line, print_result};
-use crate::pins::{LogArguments, Pins};
+use crate::output::{Output, both_sides, print_indented, print_line, warn_if_unpinned};
+use crate::pins::PinnedLog;
 use clap::Args;
-use strongroom_domain::charter::Cosignatures;
-use strongroom_replay::{Finding, Moment, PastState, as_of, ledger_account};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use strongroom_domain::{
+    Recorded, State, Timestamp, TransferId,
+    charter::{CharterInForce, Cosignatures},
+};
+use strongroom_replay::{Fault, Finding, Verifier, ledger_account};
 use strongroom_secrets::hd::check_words;
 
 #[derive(Args)]
 pub(crate) struct AsOf {
     /// A position, or a time such as 2026-11-22T17:18:00Z (UTC, by the server's clock)
+    #[arg(value_parser = parse_moment)]
     moment: Moment,
     #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
+    log: PinnedLog,
+}
+
+#[derive(Clone, Copy)]
+enum Moment {
+    /// After the entry at this position.
+    Position(u64),
+    /// After the last entry up to this time, by the server's clock.
+    Time(Timestamp),
+}
+
+fn parse_moment(text: &str) -> Result<Moment, &'static str> {
+    if let Ok(position @ 1..) = text.parse::<u64>() {
+        return Ok(Moment::Position(position));
+    }
+    // Entries have times with six digits after the second, but people write fewer.
+    let without_zone = text.strip_suffix('Z').unwrap_or(text);
+    let (seconds, fraction) = without_zone.split_once('.').unwrap_or((without_zone, ""));
+    let midnight = if seconds.contains('T') { "" } else { "T00:00:00" };
+    let time = format!("{seconds}{midnight}.{fraction:0<6}Z").parse();
+    time.map(Moment::Time).map_err(|_| "expected a position from 1, or 2026-11-22T17:18:00Z")
 }
 
 impl AsOf {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let past_state = as_of(source, expected, self.moment, |position| progress.at(position))?;
-        progress.end();
-        if output.json {
-            print_result(&past_state);
-        } else {
-            print_past_state(&past_state);
-            output.warn_if_unpinned(&expected);
+        let is_later = |recorded: &Recorded| match self.moment {
+            Moment::Position(position) => recorded.head.position.get() > position,
+            Moment::Time(time) => recorded.time > time,
+        };
+        let verifier = self.log.walk(is_later, |_| Ok(()))?;
+        let state = verifier.state();
+        match (self.moment, state.head.position.get()) {
+            (Moment::Position(wanted), last) if wanted > last => {
+                let message = format!("the log ends at entry {last}, so it has no entry {wanted}");
+                return Err(Finding::of(Fault::NotThere, message));
+            }
+            (Moment::Time(time), 0) => {
+                return Err(Finding::of(Fault::NotThere, format!("the log begins after {time}")));
+            }
+            _ => {}
         }
+        let charter = verifier.charter()?;
+        let state_digest = verifier.state_digest()?;
+        let json = output.json.then(|| to_json(&verifier)).transpose()?;
+        output.print(&json, || {
+            let tree = verifier.tree();
+            print_line(&format!("as of         entry {} at {}", state.head.position, state.time));
+            print_line(&format!("leaf          {}", state.head.leaf));
+            print_line(&format!("tree          {}:{}", tree.size, tree.root));
+            // Custodians of an offline signer compare these words over the telephone, if its copy of the log ends here.
+            print_line(&format!("check words   {}", check_words(&tree.root.0)));
+            print_line(&format!("origin        {}", charter.origin()));
+            print_line(&format!("edition       {}", charter.edition));
+            print_line(&format!("state digest  {state_digest}"));
+            print_balances(&verifier);
+            print_charter(charter);
+            print_custody(state);
+            warn_if_unpinned(&self.log.pins);
+        });
         Ok(0)
     }
 }
 
-fn print_past_state(past_state: &PastState) {
-    print_line(&format!("as of         entry {} at {}", past_state.head.position, past_state.time));
-    print_line(&format!("leaf          {}", past_state.head.leaf));
-    print_line(&format!("tree          {}:{}", past_state.tree.size, past_state.tree.root));
-    // Custodians of an offline signer compare these words over the telephone, if its copy of the log ends here.
-    print_line(&format!("check words   {}", check_words(&past_state.tree.root.0)));
-    print_line(&format!("origin        {}", past_state.origin));
-    print_line(&format!("state digest  {}", past_state.state_digest));
-    let quantity = |amount, asset| past_state.policy.tokens.quantity(amount, asset);
+fn to_json(verifier: &Verifier) -> Result<Value, Finding> {
+    let state = verifier.state();
+    let charter = verifier.charter()?;
+    let accounts = state.accounts.iter().filter_map(|(id, account)| {
+        let claim = account.claim().ok()?;
+        Some(json!({
+            "account": id, "client": claim.client, "asset": claim.asset, "total": claim.total,
+            "pending": claim.pending(), "available": claim.available(),
+            "shortfall": claim.shortfall, "holds": claim.holds,
+        }))
+    });
+    let ledger = verifier.books().accounts().map(
+        |(asset, account, totals)| json!({ "account": account, "asset": asset, "totals": totals }),
+    );
+    let wallets = state.wallets.iter().filter_map(|(id, wallet)| {
+        let holding = wallet.holding().ok()?;
+        let addresses = holding.addresses.len();
+        Some(json!({ "wallet": id, "network": holding.network, "key": holding.key, "addresses": addresses }))
+    });
+    let keys = state.keys.iter().map(|(id, key)| match key.existing() {
+        Ok(active) => json!({
+            "key": id, "state": key.name(), "protocol": active.plan.protocol.name(),
+            "threshold": active.plan.threshold, "participants": active.signers(),
+            "public_key": active.public_key, "wallet": active.wallet,
+        }),
+        Err(_) => json!({ "key": id, "state": key.name() }),
+    });
+    let proposals = state.proposals.iter().filter_map(|(id, proposal)| {
+        let answers = proposal.answers()?;
+        Some(json!({
+            "proposal": id, "state": proposal.name(), "opened": answers.opened,
+            "approved_by": answers.approvals.keys().collect::<Vec<_>>(),
+            "declined_by": answers.declined.keys().collect::<Vec<_>>(),
+        }))
+    });
+    let signers = state.signers.iter().map(|(id, signer)| (id, signer.name()));
+    Ok(json!({
+        "head": state.head,
+        "time": state.time,
+        "tree": verifier.tree(),
+        "state_digest": verifier.state_digest()?,
+        "origin": charter.origin(),
+        "edition": charter.edition,
+        "accounts": accounts.collect::<Vec<_>>(),
+        "ledger": ledger.collect::<Vec<_>>(),
+        "assets": verifier.books().assets(),
+        "policy": charter.policy,
+        "governance": charter.governance,
+        "people": charter.people.values().collect::<Vec<_>>(),
+        "witnessing": charter.witnessing,
+        "cosignatures": charter.cosignatures_by_threshold(),
+        "wallets": wallets.collect::<Vec<_>>(),
+        "keys": keys.collect::<Vec<_>>(),
+        "signers": signers.collect::<BTreeMap<_, _>>(),
+        "proposals": proposals.collect::<Vec<_>>(),
+        "transfers": open_transfers(state),
+    }))
+}
+
+/// The state of each transfer that isn't finished.
+fn open_transfers(state: &State) -> BTreeMap<TransferId, &'static str> {
+    let open = state.transfers.iter().filter(|(_, transfer)| !transfer.is_over());
+    open.map(|(id, transfer)| (*id, transfer.name())).collect()
+}
+
+fn print_balances(verifier: &Verifier) {
+    let tokens = verifier.state().tokens();
     print_line("\naccounts");
-    for account in &past_state.accounts {
+    for (id, account) in &verifier.state().accounts {
+        let Ok(claim) = account.claim() else { continue };
+        let quantity = |amount| tokens.quantity(amount, claim.asset);
         print_line(&format!(
-            "  {} of client {} on {}: {}, pending {}, available {}, shortfall {}",
-            account.account,
-            account.client,
-            account.asset.network(),
-            quantity(account.total, account.asset),
-            quantity(account.pending, account.asset),
-            quantity(account.available, account.asset),
-            quantity(account.shortfall, account.asset)
+            "  {id} of client {} on {}: {}, pending {}, available {}, shortfall {}",
+            claim.client,
+            claim.asset.network(),
+            quantity(claim.total),
+            quantity(claim.pending()),
+            quantity(claim.available()),
+            quantity(claim.shortfall)
         ));
-        for (transfer, amount) in &account.holds {
-            print_line(&format!(
-                "    hold of {} for transfer {transfer}",
-                quantity(*amount, account.asset)
-            ));
+        for (transfer, amount) in &claim.holds {
+            print_line(&format!("    hold of {} for transfer {transfer}", quantity(*amount)));
         }
     }
     print_line("\nledger");
-    for balance in &past_state.ledger {
-        let account = ledger_account(balance.account);
-        print_line(&format!(
-            "  {account}: {}",
-            both_sides(&past_state.policy.tokens, balance.asset, &balance.totals)
-        ));
+    for (asset, account, totals) in verifier.books().accounts() {
+        let sides = both_sides(&tokens, asset, &totals);
+        print_line(&format!("  {}: {sides}", ledger_account(account)));
     }
-    for (asset, totals) in &past_state.assets {
-        print_line(&format!(
-            "  all of {asset}: {}",
-            both_sides(&past_state.policy.tokens, *asset, totals)
-        ));
+    for (asset, totals) in verifier.books().assets() {
+        print_line(&format!("  all of {asset}: {}", both_sides(&tokens, *asset, totals)));
     }
-    print_line(&format!("\npolicy        version {}", past_state.policy.version));
-    if let Ok(text) = serde_json::to_string_pretty(&past_state.policy) {
-        text.lines().for_each(|line| print_line(&format!("  {line}")));
-    }
-    print_people(past_state);
-    print_custody(past_state);
 }
 
-fn print_people(past_state: &PastState) {
-    print_line(&format!("\npeople        {}", past_state.people.len()));
-    for person in &past_state.people {
-        let roles: Vec<_> = person.roles.iter().map(|role| format!("{role:?}")).collect();
+fn print_charter(charter: &CharterInForce) {
+    print_line(&format!("\npolicy        version {}", charter.policy.version));
+    print_indented(&charter.policy);
+    print_line(&format!("\npeople        {}", charter.people.len()));
+    for person in charter.people.values() {
+        let roles: Vec<_> = person.roles.iter().map(|role| role.name()).collect();
         let keys = person.approval_keys.len();
-        print_line(&format!(
-            "  {} {} ({keys} approval keys)",
-            person.id,
-            roles.join(", ").to_lowercase()
-        ));
+        print_line(&format!("  {} {} ({keys} approval keys)", person.id, roles.join(", ")));
     }
-    let governance = &past_state.governance;
-    let quorums_by_topic = [
-        ("policies", &governance.policy),
-        ("people", &governance.people),
-        ("keys", &governance.keys),
-        ("releases", &governance.release),
-    ];
-    for (topic, quorums) in quorums_by_topic {
-        let parts: Vec<_> = quorums
-            .iter()
-            .map(|quorum| format!("{} of {}", quorum.approvals, quorum.group))
-            .collect();
-        print_line(&format!("  {topic} need {}", parts.join(" and ")));
-    }
-    print_line(&format!("  an approved policy takes effect after {} s", governance.policy_delay_s));
-    print_line(&format!(
-        "\nwitnesses     every signer, {} outside",
-        past_state.witnessing.outside.len()
-    ));
-    for Cosignatures { threshold, needed, spare } in &past_state.cosignatures {
+    print_line("\ngovernance");
+    print_indented(&charter.governance);
+    let witnessing = &charter.witnessing;
+    print_line(&format!("\nwitnesses     every signer, {} outside", witnessing.outside.len()));
+    for Cosignatures { threshold, needed, spare } in charter.cosignatures_by_threshold() {
         print_line(&format!(
             "  keys with threshold {threshold} need {needed} cosignatures, {spare} may be missing"
         ));
     }
-    print_line(&format!("  cosignatures count for {} s", past_state.witnessing.max_age_s));
+    print_line(&format!("  cosignatures count for {} s", witnessing.max_age_s));
 }
 
-fn print_custody(past_state: &PastState) {
-    let addresses: usize = past_state.wallets.iter().map(|wallet| wallet.addresses).sum();
-    print_line(&format!("\nwallets       {} with {addresses} addresses", past_state.wallets.len()));
-    for wallet in &past_state.wallets {
-        let id = wallet.wallet;
-        let network = wallet.network;
-        let key = wallet.key;
-        print_line(&format!("  {id} on {network}, key {key}, {} addresses", wallet.addresses));
+fn print_custody(state: &State) {
+    print_line("\nwallets");
+    for (id, wallet) in &state.wallets {
+        let Ok(holding) = wallet.holding() else { continue };
+        let count = holding.addresses.len();
+        print_line(&format!(
+            "  {id} on {}, key {}, {count} addresses",
+            holding.network, holding.key
+        ));
     }
     print_line("\nkeys");
-    for key in &past_state.keys {
-        let protocol = key.protocol.unwrap_or("unknown");
-        let holders = key.participants.len();
-        let needed = key.threshold.unwrap_or_default();
-        print_line(&format!("  {} {}: {protocol}, {needed} of {holders}", key.key, key.state));
+    for (id, key) in &state.keys {
+        print_line(&format!("  {id} {}", key.name()));
+        let Ok(active) = key.existing() else { continue };
+        let protocol = active.plan.protocol.name();
+        let holders = active.signers().len();
+        print_line(&format!("    {protocol}, {} of {holders}", active.plan.threshold));
     }
     print_line("\nsigners");
-    past_state.signers.iter().for_each(|(id, state)| print_line(&format!("  {id} {state}")));
+    for (id, signer) in &state.signers {
+        print_line(&format!("  {id} {}", signer.name()));
+    }
     print_line("\nopen proposals");
-    for proposal in &past_state.proposals {
-        let yes = proposal.approved_by.len();
-        let no = proposal.declined_by.len();
-        let needed = proposal.opened.quorums.approvals();
+    for (id, proposal) in &state.proposals {
+        let Some(answers) = proposal.answers() else { continue };
         print_line(&format!(
-            "  {} {}: {yes} of {needed} approvals, {no} declined, until {}",
-            proposal.proposal, proposal.state, proposal.opened.expires_at
+            "  {id} {}: {} of {} approvals, {} declined, until {}",
+            proposal.name(),
+            answers.approvals.len(),
+            answers.opened.quorums.approvals(),
+            answers.declined.len(),
+            answers.opened.expires_at
         ));
     }
     print_line("\nopen transfers");
-    past_state.transfers.iter().for_each(|(id, state)| print_line(&format!("  {id} {state}")));
+    for (id, name) in open_transfers(state) {
+        print_line(&format!("  {id} {name}"));
+    }
 }

@@ -1,10 +1,12 @@
-//! `diff`: finds the first difference between two logs.
+//! `diff`: finds the first difference between two logs. It doesn't verify them, so they can be damaged or forged.
 
-use crate::output::{Output, Progress, print_line, print_result};
+use crate::output::{Output, print_line};
 use crate::pins::open;
 use clap::Args;
+use serde::Serialize;
 use std::path::PathBuf;
-use strongroom_replay::{Diff, DifferingEntry, Fault, Finding, diff};
+use strongroom_ledger::{Digest, EntryRef, export::Pair, leaf_hash};
+use strongroom_replay::{Fault, Finding, Source};
 
 #[derive(Args)]
 pub(crate) struct DiffLogs {
@@ -17,24 +19,103 @@ pub(crate) struct DiffLogs {
     password_file: Option<PathBuf>,
 }
 
+#[derive(Serialize)]
+#[serde(tag = "verdict", rename_all = "kebab-case")]
+enum Diff {
+    Equal {
+        entries: u64,
+        leaf: Option<Digest>,
+    },
+    /// One log is the beginning of the other.
+    Prefix {
+        /// `a` or `b`.
+        shorter: &'static str,
+        entries: u64,
+        /// The first entry that only the longer log has.
+        next: DifferingEntry,
+    },
+    Diverged {
+        /// The first entry that differs.
+        position: u64,
+        payload_only: bool,
+        /// The leaf of the last common entry.
+        shared: Option<Digest>,
+        a: DifferingEntry,
+        b: DifferingEntry,
+    },
+}
+
+/// The first entry of a log that the other log doesn't have.
+#[derive(Serialize)]
+struct DifferingEntry {
+    leaf: Digest,
+    /// The leaf of the previous entry, according to this one. `None` if the entry is malformed.
+    prev: Option<Digest>,
+    entry: String,
+    payload: String,
+}
+
+impl DifferingEntry {
+    fn of(pair: &Pair) -> Self {
+        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
+        Self {
+            leaf: leaf_hash(&pair.entry),
+            prev: EntryRef::parse(&pair.entry).ok().map(|entry| entry.prev),
+            entry: text(&pair.entry),
+            payload: text(&pair.payload),
+        }
+    }
+}
+
 impl DiffLogs {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
         if self.a == "-" && self.b == "-" {
-            let message =
-                "only one log can come from standard input: name a file for the other one";
-            return Err(Finding::of(Fault::Unreadable, message));
+            let message = "only one log can come from standard input: name a file for the other";
+            return Err(Finding::unreadable(message));
         }
-        let mut a = open(&self.a, self.password_file.clone())?;
-        let mut b = open(&self.b, self.password_file.clone())?;
-        let progress = Progress::of(a.length().max(b.length()));
-        let difference = diff(&mut a, &mut b, |position| progress.at(position))?;
-        progress.end();
-        if output.json {
-            print_result(&difference);
-        } else {
-            print_difference(&difference);
+        let difference = self.diff()?;
+        output.print(&difference, || print_difference(&difference));
+        Ok(match difference {
+            Diff::Equal { .. } => 0,
+            Diff::Prefix { .. } => Fault::Prefix.exit_code(),
+            Diff::Diverged { .. } => Fault::Diverged.exit_code(),
+        })
+    }
+
+    /// Compares the logs byte by byte.
+    fn diff(&self) -> Result<Diff, Finding> {
+        let mut log_a = open(&self.a, self.password_file.clone())?;
+        let mut log_b = Source::open(&self.b, self.password_file.clone())?;
+        let mut entries = 0_u64;
+        let mut leaf = None;
+        loop {
+            let next = |source: &mut Source, name: &str| match source.read() {
+                Ok(raw) => Ok(raw.map(|raw| raw.pair)),
+                Err(error) => {
+                    Err(Finding::of(error.fault, format!("{name}: {error}")).after(entries))
+                }
+            };
+            let prefix =
+                |shorter, pair| Diff::Prefix { shorter, entries, next: DifferingEntry::of(&pair) };
+            match (next(&mut log_a, "the first log")?, next(&mut log_b, "the second log")?) {
+                (None, None) => return Ok(Diff::Equal { entries, leaf }),
+                (None, Some(pair)) => return Ok(prefix("a", pair)),
+                (Some(pair), None) => return Ok(prefix("b", pair)),
+                (Some(pair_a), Some(pair_b)) if pair_a == pair_b => {
+                    leaf = Some(leaf_hash(&pair_a.entry));
+                }
+                (Some(pair_a), Some(pair_b)) => {
+                    return Ok(Diff::Diverged {
+                        position: entries.saturating_add(1),
+                        payload_only: pair_a.entry == pair_b.entry,
+                        shared: leaf,
+                        a: DifferingEntry::of(&pair_a),
+                        b: DifferingEntry::of(&pair_b),
+                    });
+                }
+            }
+            entries = entries.saturating_add(1);
         }
-        Ok(difference.exit_code())
     }
 }
 
@@ -46,16 +127,11 @@ fn print_difference(difference: &Diff) {
             ));
         }
         Diff::Prefix { shorter, entries, next } => {
-            let position = entries.saturating_add(1);
-            print_line(&format!(
-                "{shorter} ends after entry {entries}; the other one continues with"
-            ));
-            print_entry("", position, next);
-            print_line(&format!(
-                "PREFIX {shorter} is the beginning of the other; neither was verified"
-            ));
+            print_line(&format!("{shorter} ends after entry {entries}; the other continues with"));
+            print_entry("", entries.saturating_add(1), next);
+            print_line(&format!("PREFIX {shorter} begins the other; neither was verified"));
         }
-        Diff::Parted { position, payload_only, shared, a, b } => {
+        Diff::Diverged { position, payload_only, shared, a, b } => {
             let before = position.saturating_sub(1);
             if let Some(leaf) = shared {
                 print_line(&format!("both have the same entries up to {before}, with leaf {leaf}"));
@@ -65,7 +141,7 @@ fn print_difference(difference: &Diff) {
             }
             print_entry("a: ", *position, a);
             print_entry("b: ", *position, b);
-            print_line(&format!("PARTED at entry {position}; neither was verified"));
+            print_line(&format!("DIVERGED at entry {position}; neither was verified"));
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The command `enclaves` verifies signers' proofs that they run in SGX enclaves. It uses no network.
 
-use crate::output::{Output, Progress, print_line, print_result};
-use crate::pins::{LogArguments, Pins};
+use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::pins::PinnedLog;
 use clap::Args;
 use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
@@ -12,13 +12,11 @@ use strongroom_replay::{
 #[derive(Args)]
 pub(crate) struct Enclaves {
     #[command(flatten)]
-    place: LogArguments,
+    log: PinnedLog,
     /// File with Intel's collateral that is valid today (docs/operate/enclave.md). Repeat it for
     /// each kind of processor
     #[arg(long, value_name = "FILE")]
     collateral: Vec<PathBuf>,
-    #[command(flatten)]
-    pins: Pins,
 }
 
 impl Enclaves {
@@ -26,11 +24,7 @@ impl Enclaves {
         // Collateral from the time of a proof would hide keys that Intel has revoked since.
         let now_s = UNIX_EPOCH.elapsed().unwrap_or_default().as_secs();
         let collateral = Collateral::read(&self.collateral, now_s)?;
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let checks = enclaves(&collateral, source, expected, |position| progress.at(position))?;
-        progress.end();
+        let checks = enclaves(&collateral, self.log.place.open()?, self.log.pins.expected()?)?;
         let proofs = checks.iter().filter(|check| check.quote.is_some()).count();
         if proofs == 0 {
             return Err(Finding::of(Fault::NotThere, "the log has no proof of an enclave"));
@@ -39,19 +33,17 @@ impl Enclaves {
             |check: &&EnclaveCheck| matches!(check.outcome, EnclaveOutcome::Invalid(_));
         let invalid = checks.iter().filter(is_invalid).count();
         let verdict = if invalid == 0 { "ok" } else { Fault::BadEnclave.name() };
-        if output.json {
-            print_result(&serde_json::json!({ "verdict": verdict, "reports": checks }));
-        } else {
+        output.print(&serde_json::json!({ "verdict": verdict, "reports": checks }), || {
             for check in &checks {
                 print_line(&describe(check));
             }
-            output.warn_if_unpinned(&expected);
+            warn_if_unpinned(&self.log.pins);
             print_line("NOTE any enclave can make a proof: compare MRENCLAVE with your own build");
             print_line(&match invalid {
                 0 => format!("OK {proofs} of {} reports have a valid proof", checks.len()),
                 _ => format!("FAULT {verdict}: {invalid} of {proofs} proofs can't be verified"),
             });
-        }
+        });
         Ok(if invalid == 0 { 0 } else { Fault::BadEnclave.exit_code() })
     }
 }

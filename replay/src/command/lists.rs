@@ -1,11 +1,17 @@
 //! The command `lists`. The log has the hash of each sanctions list that the server read, and the addresses on
-//! it. This compares both with the lists' files.
+//! it. This derives the addresses again from the lists' files, so that the server can't leave one out unnoticed.
 
-use crate::output::{Output, Progress, print_line, print_result};
-use crate::pins::{LogArguments, Pins};
+use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::pins::PinnedLog;
 use clap::Args;
-use std::path::PathBuf;
-use strongroom_replay::{Finding, lists};
+use serde::Serialize;
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use strongroom_domain::{
+    Address, Digest, Event, Timestamp,
+    lists::{ListEvent, ListRead},
+};
+use strongroom_replay::{Fault, Finding};
 
 #[derive(Args)]
 pub(crate) struct Lists {
@@ -13,33 +19,101 @@ pub(crate) struct Lists {
     /// them in `lists`
     folder: PathBuf,
     #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
+    log: PinnedLog,
+}
+
+/// A list whose files say what the log says.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct ProvenList {
+    published: Timestamp,
+    /// The hash of the newest file.
+    sha256: Digest,
+    entries: u64,
+    addresses: BTreeSet<Address>,
+    /// How many files were compared with the log.
+    files: u64,
 }
 
 impl Lists {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let compared_lists =
-            lists(&self.folder, source, expected, |position| progress.at(position))?;
-        progress.end();
-        if output.json {
-            print_result(&compared_lists);
-            return Ok(0);
-        }
-        for (label, list) in &compared_lists {
-            let addresses = list.addresses.len();
-            let files = list.files;
-            print_line(&format!(
-                "{label}  published {}, entries {}, addresses {addresses}, files {files}",
-                list.published, list.entries
-            ));
-        }
-        output.warn_if_unpinned(&expected);
-        print_line("OK the files name exactly the addresses that the log says");
+        let mut lists = BTreeMap::new();
+        self.log.walk_all(|checked| {
+            for (_, event) in &checked.recorded.events {
+                let Event::List(ListEvent::ListRead(read)) = event else { continue };
+                let previous = lists.remove(&read.list);
+                let list = apply_reading(previous, read, &self.folder).map_err(|reason| {
+                    let message = format!("the list {}, file {}: {reason}", read.list, read.sha256);
+                    Finding::at(Fault::BadList, checked.position(), message)
+                })?;
+                lists.insert(read.list.clone(), list);
+            }
+            Ok(())
+        })?;
+        output.print(&lists, || {
+            for (label, ProvenList { published, entries, addresses, files, .. }) in &lists {
+                print_line(&format!(
+                    "{label}  published {published}, entries {entries}, addresses {}, files {files}",
+                    addresses.len()
+                ));
+            }
+            warn_if_unpinned(&self.log.pins);
+            print_line("OK the files name exactly the addresses that the log says");
+        });
         Ok(0)
     }
+}
+
+/// Adds what the compliance server read. The changes of a long file are in several entries. After the
+/// last of them, the list must be as the file says.
+fn apply_reading(
+    previous: Option<ProvenList>,
+    read: &ListRead,
+    folder: &Path,
+) -> Result<ProvenList, String> {
+    let is_same_file = previous.as_ref().is_some_and(|previous| previous.sha256 == read.sha256);
+    let (mut addresses, files) =
+        previous.map_or_else(Default::default, |list| (list.addresses, list.files));
+    addresses.extend(read.added.iter().cloned());
+    addresses.retain(|address| !read.removed.contains(address));
+    let mut list = ProvenList {
+        published: read.published,
+        sha256: read.sha256,
+        entries: read.entries,
+        addresses,
+        files,
+    };
+    // The server reads each list daily. An unchanged file was compared before.
+    let has_changed = !is_same_file || !read.added.is_empty() || !read.removed.is_empty();
+    if read.rest == 0 && has_changed {
+        compare(&list, read, folder)?;
+        list.files = files.saturating_add(1);
+    }
+    Ok(list)
+}
+
+fn compare(list: &ProvenList, read: &ListRead, folder: &Path) -> Result<(), String> {
+    let name = read.list.to_string();
+    let source = strongroom_sanctions_lists::Source::of(&name)
+        .ok_or("this program doesn't know the list")?;
+    let path = folder.join(read.sha256.to_string());
+    let bytes = std::fs::read(&path).map_err(|error| format!("{}: {error}", path.display()))?;
+    let file = source.read(&bytes).map_err(|error| error.to_string())?;
+    if file.sha256 != read.sha256 {
+        return Err(format!("the file has SHA-256 {}", file.sha256));
+    }
+    if file.published.is_some_and(|published| published != read.published) {
+        return Err(format!("the log says that it was published at {}", read.published));
+    }
+    if u64::try_from(file.entries.len()) != Ok(read.entries) {
+        let file_entries = file.entries.len();
+        let log_entries = read.entries;
+        return Err(format!("it has {file_entries} entries, and the log says {log_entries}"));
+    }
+    let file_addresses = file.addresses();
+    let difference = file_addresses.symmetric_difference(&list.addresses).next();
+    difference.map_or(Ok(()), |address| {
+        let (listed_in, missing_in) =
+            if file_addresses.contains(address) { ("file", "log") } else { ("log", "file") };
+        Err(format!("only the {listed_in} names {address}, and not the {missing_in}"))
+    })
 }

@@ -1,30 +1,44 @@
-//! `rebuild`: creates a read model from a log.
+//! `rebuild`: creates a read model from a log, and verifies each entry before using it.
 
-use crate::output::{Output, Progress};
-use crate::pins::{LogArguments, Pins};
+use super::verify::print_verdict;
+use crate::{output::Output, pins::PinnedLog};
 use clap::Args;
-use std::path::PathBuf;
-use strongroom_replay::{Finding, rebuild};
+use std::path::{Path, PathBuf};
+use strongroom_ledger::Position;
+use strongroom_projections::Rebuild as NewReadModel;
+use strongroom_replay::{Finding, Verifier};
 
 #[derive(Args)]
 pub(crate) struct Rebuild {
     #[command(flatten)]
-    place: LogArguments,
+    log: PinnedLog,
     /// New file, which a server can use as its `read.db`
     #[arg(long, value_name = "FILE")]
     out: PathBuf,
-    #[command(flatten)]
-    pins: Pins,
 }
 
 impl Rebuild {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let verdict = rebuild(source, expected, &self.out, |position| progress.at(position))?;
-        progress.end();
-        output.verdict(&verdict, &expected);
+        let verdict = rebuild(&self.log, &self.out, Position::LAST)?.finish()?;
+        print_verdict(&verdict, &self.log.pins, output);
         Ok(0)
     }
+}
+
+/// Creates a read model at `out` from the entries up to `last`. If the log has a fault, the file is removed.
+pub(super) fn rebuild(log: &PinnedLog, out: &Path, last: Position) -> Result<Verifier, Finding> {
+    let mut model = NewReadModel::create(out).map_err(|error| Finding::io(out, error))?;
+    let walked = log.walk(
+        |recorded| recorded.head.position > last,
+        |checked| {
+            let pushed = model.push(checked.recorded.clone(), checked.actor().to_owned());
+            pushed.map_err(|error| Finding::io(out, error))
+        },
+    );
+    let finished = walked.and_then(|verifier| {
+        model.finish().map_err(|error| Finding::io(out, error))?;
+        Ok(verifier)
+    });
+    // This function created the file, so it may remove it.
+    finished.inspect_err(|_| drop(std::fs::remove_file(out)))
 }

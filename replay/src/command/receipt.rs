@@ -1,13 +1,12 @@
 //! `receipt` verifies receipts. `policy` prints a log's witness policy, which lists the keys of the log
 //! and its witnesses, and says how many cosignatures a checkpoint needs.
 
-use crate::output::{Output, Progress, print_line, print_result};
-use crate::pins::{LogArguments, Pins};
+use crate::output::{Output, print_indented, print_line};
+use crate::pins::PinnedLog;
 use clap::Args;
 use std::io::Write as _;
 use std::path::PathBuf;
-use strongroom_domain::Refusal;
-use strongroom_replay::{Fault, Finding, Proven, Verifier, read_policy, read_receipts, walk_all};
+use strongroom_replay::{Finding, Proven, read_policy, read_receipts};
 
 #[derive(Args)]
 pub(crate) struct CheckReceipt {
@@ -21,11 +20,7 @@ pub(crate) struct CheckReceipt {
 impl CheckReceipt {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
         for proven in read_receipts(&self.file, &read_policy(&self.policy)?)? {
-            if output.json {
-                print_result(&proven);
-            } else {
-                print_receipt(&proven);
-            }
+            output.print(&proven, || print_receipt(&proven));
         }
         Ok(0)
     }
@@ -40,11 +35,11 @@ fn print_receipt(proven: &Proven) {
     print_line(&format!("actor         {}", proven.actor));
     if let Some(command) = &proven.command {
         print_line("command");
-        print_fields(command);
+        print_indented(command);
     }
     for event in &proven.events {
         print_line(&format!("event         {} of {}", event.kind, event.stream));
-        print_fields(&event.fields);
+        print_indented(&event.fields);
     }
     if !proven.is_whole {
         print_line("NOTE the receipt shows only this part of the entry");
@@ -61,43 +56,15 @@ fn print_receipt(proven: &Proven) {
     );
 }
 
-fn print_fields(json: &serde_json::Value) {
-    let text = serde_json::to_string_pretty(json).unwrap_or_default();
-    text.lines().for_each(|line| print_line(&format!("  {line}")));
-}
-
-#[derive(Args)]
-pub(crate) struct Policy {
-    #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
-}
-
-impl Policy {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let mut verifier = Verifier::new(expected);
-        walk_all(source, &mut verifier, |checked| {
-            progress.at(checked.recorded.head.position.get());
-            Ok(())
-        })?;
-        progress.end();
-        let violation = |refusal: Refusal| Finding::of(Fault::Violation, refusal.to_string());
-        let charter = verifier.state().charter.in_force().map_err(violation)?;
-        let policy = charter.witness_policy().map_err(violation)?.to_string();
-        if output.json {
-            print_result(&serde_json::json!({ "origin": charter.origin(), "policy": policy }));
-        } else {
-            print_line(policy.trim_end());
-        }
-        if expected.genesis.is_none() {
-            let note =
-                "NOTE without --genesis, this policy is only as trustworthy as the log's source";
-            let _ = writeln!(std::io::stderr(), "{note}");
-        }
-        Ok(0)
+pub(crate) fn print_policy(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+    let verifier = log.walk_all(|_| Ok(()))?;
+    let charter = verifier.charter()?;
+    let policy = charter.witness_policy()?.to_string();
+    let result = serde_json::json!({ "origin": charter.origin(), "policy": policy });
+    output.print(&result, || print_line(policy.trim_end()));
+    if log.pins.genesis.is_none() {
+        let note = "NOTE without --genesis, this policy is only as trustworthy as the log's source";
+        let _ = writeln!(std::io::stderr(), "{note}");
     }
+    Ok(0)
 }

@@ -1,10 +1,20 @@
-//! `records`: compares disclosed records with the commitments in a log.
+//! `records`: compares records that a compliance server disclosed with the commitments in a log. Records are the
+//! evidence for decisions of compliance. They contain personal data, so the log has only their hashes.
 
-use crate::output::{Output, Progress, print_line, print_result};
-use crate::pins::{LogArguments, Pins};
+use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::pins::PinnedLog;
 use clap::Args;
-use std::path::PathBuf;
-use strongroom_replay::{Finding, records};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::path::{Path, PathBuf};
+use strongroom_domain::{
+    Digest, Event,
+    clearance::ClearanceEvent,
+    clients::ClientEvent,
+    proposal::{ProposalEvent, ProposedClearance, SetClientStatus, Subject, Withhold},
+};
+use strongroom_ledger::record_commitment;
+use strongroom_replay::{Fault, Finding};
 
 #[derive(Args)]
 pub(crate) struct Records {
@@ -12,28 +22,67 @@ pub(crate) struct Records {
     /// it
     folder: PathBuf,
     #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
+    log: PinnedLog,
 }
 
 impl Records {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let proven = records(&self.folder, source, expected, |position| progress.at(position))?;
-        progress.end();
-        if output.json {
-            print_result(&proven);
-            return Ok(0);
+        let mut records = read_records(&self.folder)?;
+        self.log.walk_all(|checked| {
+            for record in checked.recorded.events.iter().filter_map(|(_, event)| commitment(event))
+            {
+                if let Some(positions) = records.get_mut(&record) {
+                    positions.insert(checked.position());
+                }
+            }
+            Ok(())
+        })?;
+        if let Some((record, _)) = records.iter().find(|(_, positions)| positions.is_empty()) {
+            let message = format!("no entry of the log relies on the record {record}");
+            return Err(Finding::of(Fault::BadRecord, message));
         }
-        for (record, entries) in &proven {
-            let entries: Vec<_> = entries.iter().map(ToString::to_string).collect();
-            print_line(&format!("{record}  entries {}", entries.join(", ")));
-        }
-        output.warn_if_unpinned(&expected);
-        print_line("OK these are the records that the log relies on");
+        output.print(&records, || {
+            for (record, positions) in &records {
+                let positions: Vec<_> = positions.iter().map(ToString::to_string).collect();
+                print_line(&format!("{record}  entries {}", positions.join(", ")));
+            }
+            warn_if_unpinned(&self.log.pins);
+            print_line("OK these are the records that the log relies on");
+        });
         Ok(0)
+    }
+}
+
+/// Checks each file against its name, and returns all records, without any entries yet.
+fn read_records(folder: &Path) -> Result<BTreeMap<Digest, BTreeSet<u64>>, Finding> {
+    let mut records = BTreeMap::new();
+    for file in fs::read_dir(folder).map_err(|error| Finding::io(folder, error))? {
+        let path = file.map_err(|error| Finding::io(folder, error))?.path();
+        let bytes = fs::read(&path).map_err(|error| Finding::io(&path, error))?;
+        let commitment = record_commitment(&bytes);
+        let name = path.file_name().unwrap_or_default();
+        if *name != *commitment.to_string() {
+            let message = format!("{}: the record's commitment is {commitment}", path.display());
+            return Err(Finding::of(Fault::BadRecord, message));
+        }
+        records.insert(commitment, BTreeSet::new());
+    }
+    Ok(records)
+}
+
+/// The record on which an event relies.
+fn commitment(event: &Event) -> Option<Digest> {
+    if let Event::Clearance(ClearanceEvent::Answered(answered)) = event {
+        answered.record
+    } else if let Event::Client(ClientEvent::ClientStatusSet(set)) = event {
+        set.record
+    } else if let Event::Proposal(ProposalEvent::Opened(opened)) = event
+        && let Subject::Clearance(ProposedClearance { record, .. })
+        | Subject::SetClientStatus(SetClientStatus { record, .. })
+        | Subject::Withhold(Withhold { record, .. }) = &opened.subject
+    {
+        Some(*record)
+    } else {
+        None
     }
 }

@@ -3,7 +3,7 @@
 //! totals, it publishes a folder with commitments to them, and everybody can check that (`--hidden`).
 //! None of this proves that the institution is solvent.
 
-use crate::output::{Output, Progress, print_line, print_result};
+use crate::output::{Output, print_line, warn_if_unpinned};
 use crate::pins::{Pins, open};
 use clap::Args;
 use serde_json::json;
@@ -14,8 +14,8 @@ use std::{
 use strongroom_domain::{Amount, Digest};
 use strongroom_private_reserves::Commitments;
 use strongroom_replay::{
-    AuditorData, ClientProof, EpochProof, Fault, Finding, ReconcilingItem, WalletGap,
-    read_balances, read_client_file, read_hidden, read_policy, read_receipt, reserves,
+    AuditorData, ClientProof, EpochProof, Finding, ReconcilingItem, WalletGap, read_balances,
+    read_client_file, read_hidden, read_policy, read_receipt, reserves,
 };
 use strongroom_secrets::read_secret;
 
@@ -73,11 +73,7 @@ impl Reserves {
         let hidden = hidden.transpose()?;
         if let Some(file) = client_file {
             let proof = read_client_file(Path::new(file), receipt, hidden.as_ref())?;
-            if output.json {
-                print_result(&proof);
-            } else {
-                print_client_proof(&proof);
-            }
+            output.print(&proof, || print_client_proof(&proof));
         } else if let Some(hidden) = hidden {
             print_commitments(&hidden, receipt.map(|receipt| receipt.position), output);
         }
@@ -91,28 +87,19 @@ impl Reserves {
             balances: self.balances.as_deref().map(read_balances).transpose()?,
         };
         let source = open(log, self.password_file.clone())?;
-        let progress = Progress::of(source.length());
-        let proof =
-            reserves(source, expected, epoch, &auditor_data, |position| progress.at(position))?;
-        progress.end();
-        if output.json {
-            print_result(&proof);
-        } else {
+        let proof = reserves(source, expected, epoch, &auditor_data)?;
+        output.print(&proof, || {
             print_epoch(&proof);
-            output.warn_if_unpinned(&expected);
-        }
+            warn_if_unpinned(&self.pins);
+        });
         Ok(())
     }
 }
 
 fn read_epoch_secret(path: &Path) -> Result<[u8; 32], Finding> {
-    let unreadable =
-        |reason: String| Finding::of(Fault::Unreadable, format!("{}: {reason}", path.display()));
-    let secret = read_secret(path).map_err(|error| unreadable(error.to_string()))?;
-    let digits = Digest::from_hex(secret.expose());
-    digits
-        .map(|secret| secret.0)
-        .map_err(|_| unreadable("a secret must have 64 hex digits".to_owned()))
+    let digits = read_secret(path).map_err(|error| Finding::io(path, error))?;
+    let secret = Digest::from_hex(digits.expose());
+    Ok(secret.map_err(|_| Finding::io(path, "a secret must have 64 hex digits"))?.0)
 }
 
 fn print_client_proof(proof: &ClientProof) {
@@ -125,16 +112,12 @@ fn print_client_proof(proof: &ClientProof) {
     for asset in &proof.uncovered {
         print_line(&format!("NOTE wallets held less {asset} than clients were owed"));
     }
-    match proof.position {
-        Some(position) => {
-            print_line(&format!("OK the total in entry {position} includes these balances"));
-        }
-        None => {
-            print_line(
-                "OK the total with this root includes these balances; compare the root with the \
-             published one",
-            );
-        }
+    if let Some(position) = proof.position {
+        print_line(&format!("OK the total in entry {position} includes these balances"));
+    } else {
+        print_line(
+            "OK the total with this root includes these balances; compare the root with the published one",
+        );
     }
 }
 
@@ -143,21 +126,18 @@ fn print_commitments(hidden: &Commitments, position: Option<u64>, output: &Outpu
     let epoch = &hidden.epoch;
     let commitments = hidden.digest();
     let assets: Vec<_> = hidden.assets.iter().map(|commitment| commitment.asset.as_str()).collect();
-    if output.json {
-        print_result(&json!({
-            "epoch": epoch, "assets": assets, "commitments": commitments, "position": position,
-        }));
-        return;
-    }
-    print_line(&format!("epoch         {} of {}", epoch.number, epoch.time));
-    for asset in assets {
-        print_line(&format!("covered       {asset}"));
-    }
-    print_line(&format!("commitments   {commitments}"));
-    if position.is_none() {
-        print_line("NOTE no --receipt: compare the commitments with the published hash");
-    }
-    print_line("OK wallets hold at least what clients are owed, if the log has these amounts");
+    let result = json!({ "epoch": epoch, "assets": assets, "commitments": commitments, "position": position });
+    output.print(&result, || {
+        print_line(&format!("epoch         {} of {}", epoch.number, epoch.time));
+        for asset in &assets {
+            print_line(&format!("covered       {asset}"));
+        }
+        print_line(&format!("commitments   {commitments}"));
+        if position.is_none() {
+            print_line("NOTE no --receipt: compare the commitments with the published hash");
+        }
+        print_line("OK wallets hold at least what clients are owed, if the log has these amounts");
+    });
 }
 
 fn print_epoch(proof: &EpochProof) {
@@ -183,7 +163,7 @@ fn print_epoch(proof: &EpochProof) {
             "observers     the policy demanded {count} for {wallets} of the wallets, and so many agreed"
         ));
     }
-    for gap in &proof.on_their_way {
+    for gap in &proof.gaps {
         let is_observed = proof.observers.contains_key(&gap.wallet);
         print_gap(gap, is_observed, |amount| proof.tokens.quantity(amount, gap.asset));
     }

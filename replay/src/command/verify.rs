@@ -1,47 +1,64 @@
 //! `chain` checks hashes, order and the Merkle tree. `verify` also checks custody rules, signatures,
 //! transactions and balances.
 
-use crate::output::{Output, Progress};
-use crate::pins::{LogArguments, Pins};
-use clap::Args;
-use strongroom_replay::{Finding, chain, verify_all};
+use crate::output::{Output, both_sides, print_line, warn_if_unpinned};
+use crate::pins::{PinnedLog, Pins};
+use serde_json::json;
+use strongroom_replay::{Finding, LogSummary, Resumed, Verdict, chain, verify_all};
 
-#[derive(Args)]
-pub(crate) struct Verify {
-    #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
+pub(crate) fn verify(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+    let verdict = verify_all(log.place.open()?, log.pins.expected()?)?;
+    print_verdict(&verdict, &log.pins, output);
+    Ok(0)
 }
 
-impl Verify {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let verdict = verify_all(source, expected, |head| progress.at(head.position.get()))?;
-        progress.end();
-        output.verdict(&verdict, &expected);
-        Ok(0)
+pub(crate) fn verify_chain(log: &PinnedLog, output: &Output) -> Result<u8, Finding> {
+    let summary = chain(log.place.open()?, log.pins.expected()?)?;
+    let result = json!({ "rules": "not checked", "end": end_pinning(&log.pins), "log": summary });
+    output.print(&result, || {
+        print_summary(&summary);
+        warn_if_unpinned(&log.pins);
+        print_line("OK hashes and order are valid; NO RULE WAS CHECKED: use verify for that");
+    });
+    Ok(0)
+}
+
+pub(super) fn print_verdict(verdict: &Verdict, pins: &Pins, output: &Output) {
+    output.print(&json!({ "end": end_pinning(pins), "log": verdict }), || {
+        print_summary(&verdict.whole);
+        print_line(&format!("state digest  {}", verdict.state_digest));
+        for (asset, totals) in &verdict.balances {
+            print_line(&format!("{asset}  {}", both_sides(&verdict.tokens, *asset, totals)));
+        }
+        if let Some(proofs) = verdict.unverified_enclave_proofs {
+            print_line(&format!(
+                "NOTE proofs of enclaves were NOT VERIFIED ({proofs}): use enclaves for that"
+            ));
+        }
+        warn_if_unpinned(pins);
+        print_line("OK every entry is valid and allowed; debits equal credits");
+    });
+}
+
+fn print_summary(summary: &LogSummary) {
+    print_line(&format!("entries       {}", summary.entries));
+    print_line(&format!("genesis       {}", summary.genesis));
+    print_line(&format!("head          {}", summary.head));
+    print_line(&format!("tree          {}:{}", summary.tree.size, summary.tree.root));
+    if let Some(origin) = &summary.origin {
+        print_line(&format!("origin        {origin}"));
+    }
+    for Resumed { position, resumption } in &summary.resumed {
+        let lost = &resumption.abandoned;
+        print_line(&format!(
+            "resumed       number {} in entry {position}: the log continues from entry {}; the \
+             entries up to {} with leaf {} were given up",
+            resumption.number, resumption.from.position, lost.position, lost.leaf
+        ));
     }
 }
 
-#[derive(Args)]
-pub(crate) struct Chain {
-    #[command(flatten)]
-    place: LogArguments,
-    #[command(flatten)]
-    pins: Pins,
-}
-
-impl Chain {
-    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
-        let expected = self.pins.expected()?;
-        let source = self.place.open()?;
-        let progress = Progress::of(source.length());
-        let summary = chain(source, expected, |head| progress.at(head.position.get()))?;
-        progress.end();
-        output.chain_summary(&summary, &expected);
-        Ok(0)
-    }
+/// In JSON, this value stands for the note of [`warn_if_unpinned`].
+const fn end_pinning(pins: &Pins) -> &'static str {
+    if pins.have_end() { "pinned" } else { "not pinned" }
 }

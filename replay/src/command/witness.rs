@@ -1,14 +1,15 @@
 //! `witness`: a witness that an outsider, such as a regulator, runs.
 
-use crate::output::{Output, print_line, print_result};
-use clap::{Args, Subcommand, ValueEnum};
+use crate::output::{Output, print_line};
+use clap::{Args, Subcommand};
+use serde_json::json;
 use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
-use strongroom_domain::{Bytes, charter::WitnessAlgorithm};
+use strongroom_domain::Bytes;
+use strongroom_ledger::TreeHead;
 use strongroom_replay::{
-    Fault, Finding, LastSeen, WitnessKind, create_witness_key, last_seen, read_policy,
-    read_witness_key, serve,
+    Finding, WitnessKind, create_witness_key, last_seen, read_policy, read_witness_key, serve,
 };
 use strongroom_secrets::{hd::check_words, make_private_folder, outlive_terminal};
 use tokio::signal::unix::{SignalKind, signal};
@@ -31,8 +32,8 @@ enum Action {
         #[arg(long)]
         name: String,
         /// The algorithm of its signatures
-        #[arg(long, value_enum, default_value_t = Algorithm::MlDsa44)]
-        algorithm: Algorithm,
+        #[arg(long, value_enum, default_value_t = WitnessKind::MlDsa44)]
+        algorithm: WitnessKind,
     },
     /// Print what this witness cosigned last, with words to compare over the telephone. Custodians call
     /// before they let an offline signer sign. Works while the witness runs
@@ -60,64 +61,34 @@ enum Action {
     },
 }
 
-#[derive(Clone, Copy, ValueEnum)]
-enum Algorithm {
-    Ed25519,
-    #[value(name = "ml-dsa-44")]
-    MlDsa44,
-}
-
-impl Algorithm {
-    const fn in_charter(self) -> WitnessAlgorithm {
-        match self {
-            Self::Ed25519 => WitnessAlgorithm::Ed25519,
-            Self::MlDsa44 => WitnessAlgorithm::MlDsa44,
-        }
-    }
-}
-
 impl Witness {
     pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
         match &self.action {
             Action::Init { key, name, algorithm } => {
-                let kind = match algorithm {
-                    Algorithm::Ed25519 => WitnessKind::Ed25519,
-                    Algorithm::MlDsa44 => WitnessKind::MlDsa44,
-                };
-                let public = create_witness_key(key, name, kind)?;
-                if output.json {
-                    let key = Bytes(public.bytes().to_vec());
-                    print_result(&serde_json::json!({
-                        "vkey": public.to_string(),
-                        "outside": { "name": name, "algorithm": algorithm.in_charter(), "key": key },
-                    }));
-                } else {
-                    print_line(&public.to_string());
-                }
+                let public = create_witness_key(key, name, *algorithm)?;
+                let key = Bytes(public.bytes().to_vec());
+                let outside = json!({ "name": name, "algorithm": algorithm.name(), "key": key });
+                let vkey = public.to_string();
+                output.print(&json!({ "vkey": vkey, "outside": outside }), || print_line(&vkey));
             }
             Action::Head { state } => {
-                for LastSeen { origin, head } in last_seen(state)? {
-                    let size = head.size;
-                    let words = check_words(&head.root.0);
-                    if output.json {
-                        print_result(&serde_json::json!({
-                            "origin": origin, "size": size, "root": head.root, "check_words": words,
-                        }));
-                    } else {
-                        print_line(&format!("{origin}: {size} entries, check words: {words}"));
-                    }
+                for checkpoint in last_seen(state)? {
+                    let origin = checkpoint.origin();
+                    let TreeHead { size, root } = checkpoint.head();
+                    let words = check_words(&root.0);
+                    let result = json!({ "origin": origin, "size": size, "root": root, "check_words": words });
+                    let text = format!("{origin}: {size} entries, check words: {words}");
+                    output.print(&result, || print_line(&text));
                 }
             }
             Action::Serve { key, state, log_policy, listen } => {
                 // Whoever can write to this folder could make the witness forget what it cosigned.
-                make_private_folder(state)
-                    .map_err(|error| Finding::of(Fault::Unreadable, error.to_string()))?;
+                make_private_folder(state).map_err(Finding::unreadable)?;
                 let key = read_witness_key(key)?;
                 let policy = read_policy(log_policy)?;
                 let witness = strongroom_replay::Witness::open(state, key, &policy)?;
-                run_server(*listen, Arc::new(witness), output).map_err(|error| {
-                    Finding::of(Fault::Unreadable, format!("{listen}: {error}"))
-                })?;
+                run_server(*listen, Arc::new(witness), output)
+                    .map_err(|error| Finding::unreadable(format!("{listen}: {error}")))?;
             }
         }
         Ok(0)
@@ -134,11 +105,8 @@ fn run_server(
     runtime.block_on(async {
         let listener = tokio::net::TcpListener::bind(listen).await?;
         let address = listener.local_addr()?;
-        if output.json {
-            print_result(&serde_json::json!({ "listening": address }));
-        } else {
-            print_line(&format!("listening on http://{address}"));
-        }
+        let text = format!("listening on http://{address}");
+        output.print(&json!({ "listening": address }), || print_line(&text));
         let mut terminated = signal(SignalKind::terminate())?;
         // The runtime waits until started writes are finished, and a client without an answer asks again. So it can
         // stop at any time.

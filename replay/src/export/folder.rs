@@ -1,28 +1,22 @@
-//! Writes an export: segments first, the manifest last.
+//! Writes an export: one file, or segments and then their manifest.
 
-#[cfg(feature = "parquet")]
-use super::parquet::TableWriter;
 use super::{
-    HashingIo, digest,
+    BUFFER_BYTES, file_sha256,
     manifest::{FORMAT, HashedFile, MANIFEST, Manifest, Segment, file_name},
 };
 use crate::{
     finding::{Fault, Finding},
     name::LogName,
-    prepared::Raw,
     source::Source,
 };
 use std::fs::{self, File};
-use std::io::{BufReader, BufWriter, Write};
+use std::io::{BufWriter, Write};
 use std::path::Path;
 use strongroom_ledger::{
     Digest, Frontier,
-    export::{Pair, Reader, Writer},
+    export::{Pair, Writer},
     leaf_hash,
 };
-
-/// Entries are small, so many are written at once.
-const BUFFER_BYTES: usize = 1 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct ExportOptions {
@@ -32,195 +26,135 @@ pub struct ExportOptions {
     pub parquet: bool,
 }
 
-/// Collects for the manifest what was exported so far.
-#[derive(Default)]
-struct ExportedEntries {
-    entries: u64,
+/// A source, and what the manifest must say about the entries that were written so far.
+struct Exporter {
+    source: Source,
+    /// The entry to write next. `None` at the end.
+    next: Option<Pair>,
     tree: Frontier,
+    /// The leaf of the last entry that was written.
+    leaf: Digest,
     name: LogName,
-    segments: Vec<Segment>,
 }
 
-fn failed(path: &Path, error: &dyn ToString) -> Finding {
-    Finding::of(Fault::Unreadable, format!("{}: {}", path.display(), error.to_string()))
+/// Writes a log to a new file without checking it, and returns the number of entries. If the source fails, the file keeps
+/// the entries so far, because they are evidence too.
+pub fn export_file(source: Source, path: &Path) -> Result<u64, Finding> {
+    let file = File::create_new(path).map_err(|error| Finding::io(path, error))?;
+    let mut exporter = Exporter::new(source)?;
+    exporter.write_entries(&file, path, u64::MAX)?;
+    file.sync_all().map_err(|error| Finding::io(path, error))?;
+    Ok(exporter.tree.size())
 }
 
-/// Writes the log in `source` to the folder `out` without checking it, and returns the manifest.
-/// Keeps the segments of an interrupted export if the source still has the same entries, and
-/// refuses if there is a finished export. `progress` gets the position of each entry.
-pub fn export_folder(
-    source: &mut Source,
-    out: &Path,
-    options: ExportOptions,
-    mut progress: impl FnMut(u64),
-) -> Result<Manifest, Finding> {
-    fs::create_dir_all(out).map_err(|error| failed(out, &error))?;
+/// Writes a log to the folder `out` without checking it, and returns the number of entries. Refuses if the folder has
+/// a finished export, or segments of another log.
+pub fn export_folder(source: Source, out: &Path, options: ExportOptions) -> Result<u64, Finding> {
+    fs::create_dir_all(out).map_err(|error| Finding::io(out, error))?;
     let path = out.join(MANIFEST);
     if path.exists() {
-        let reason = "a finished export exists already: choose another folder";
-        return Err(failed(&path, &reason));
+        return Err(Finding::io(&path, "a finished export exists already: choose another folder"));
     }
-    let mut exported_entries = ExportedEntries::default();
-    let mut next = read(source, out)?;
-    while next.is_some() {
-        write_segment(source, &mut next, out, options, &mut exported_entries, &mut progress)?;
+    let mut exporter = Exporter::new(source)?;
+    let mut segments = Vec::new();
+    while exporter.next.is_some() {
+        segments.push(exporter.write_segment(out, options)?);
     }
-    let Some(last) = exported_entries.segments.last() else {
-        return Err(Finding::of(
-            Fault::Truncated,
-            "the log has no entries, but expected at least a charter",
-        ));
-    };
-    let name = exported_entries.name.origin();
+    if segments.is_empty() {
+        return Err(Finding::of(Fault::Truncated, "the log has no entries: expected a charter"));
+    }
     let manifest = Manifest {
         format: FORMAT.to_owned(),
-        log: name.map(|origin| origin.log.to_string()),
-        origin: name.map(|origin| origin.to_string()),
-        first: 1,
-        last: exported_entries.entries,
-        head: last.head,
-        tree: exported_entries.tree.head(),
-        segments: exported_entries.segments,
+        origin: exporter.name.origin().map(|origin| origin.to_string()),
+        last: exporter.tree.size(),
+        head: exporter.leaf,
+        tree: exporter.tree.head(),
+        segments,
     };
-    let mut text = serde_json::to_vec_pretty(&manifest).map_err(|error| failed(&path, &error))?;
-    text.push(b'\n');
-    publish(out, MANIFEST, |file| file.write_all(&text).map_err(|error| failed(&path, &error)))?;
-    Ok(manifest)
+    let text = serde_json::to_string_pretty(&manifest).map_err(Finding::unreadable)?;
+    publish(&path, |mut file, part| {
+        writeln!(file, "{text}").map_err(|error| Finding::io(part, error))
+    })?;
+    Ok(manifest.last)
 }
 
-fn read(source: &mut Source, out: &Path) -> Result<Option<Raw>, Finding> {
-    source.read().map_err(|error| failed(out, &error))
-}
+impl Exporter {
+    fn new(mut source: Source) -> Result<Self, Finding> {
+        let next = source.read()?.map(|raw| raw.pair);
+        let name = LogName::default();
+        Ok(Self { source, next, tree: Frontier::new(), leaf: Digest::ZERO, name })
+    }
 
-/// Writes one segment. `next` is the segment's first entry, and afterwards the first one of the
-/// next segment.
-fn write_segment(
-    source: &mut Source,
-    next: &mut Option<Raw>,
-    out: &Path,
-    options: ExportOptions,
-    exported_entries: &mut ExportedEntries,
-    progress: &mut impl FnMut(u64),
-) -> Result<(), Finding> {
-    let first = exported_entries.entries.saturating_add(1);
-    let segment_name = file_name(first, "jsonl");
-    let table_name = file_name(first, "parquet");
-    let mut leaf = Digest::ZERO;
-    // Calls `write` with each entry of the segment, and reads the one after it.
-    let mut for_each_entry = |write: &mut dyn FnMut(&Pair) -> Result<(), Finding>| {
-        let mut count = 0;
-        while count < options.segment.max(1)
-            && let Some(raw) = next.take()
+    /// Writes entries up to the position `last`, or to the end of the log. Errors name the file as `path`.
+    fn write_entries(&mut self, file: &File, path: &Path, last: u64) -> Result<(), Finding> {
+        // After an error, dropping the writer flushes it.
+        let mut writer = Writer::new(BufWriter::with_capacity(BUFFER_BYTES, file));
+        while self.tree.size() < last
+            && let Some(pair) = self.next.take()
         {
-            write(&raw.pair)?;
-            leaf = exported_entries.add(&raw.pair);
-            progress(exported_entries.entries);
-            *next = read(source, out)?;
-            count = count.saturating_add(1);
+            writer.write(&pair.entry, &pair.payload).map_err(|error| Finding::io(path, error))?;
+            self.leaf = leaf_hash(&pair.entry);
+            self.tree.push(self.leaf, |_level, _index, _hash| {});
+            self.name.read(self.tree.size(), &pair);
+            let next = self.source.read().map_err(|error| error.after(self.tree.size()))?;
+            self.next = next.map(|raw| raw.pair);
         }
-        Ok::<_, Finding>(())
-    };
-    let path = out.join(&segment_name);
-    let sha256 = if path.exists() {
-        compare(&path, &mut for_each_entry)?
-    } else {
-        publish(out, &segment_name, |file| {
-            let mut writer =
-                Writer::new(BufWriter::with_capacity(BUFFER_BYTES, HashingIo::new(file)));
-            for_each_entry(&mut |pair| {
-                let result = writer.write(&pair.entry, &pair.payload);
-                result.map_err(|error| failed(&path, &error))
-            })?;
-            let file = writer.finish().map_err(|error| failed(&path, &error))?;
-            Ok(file.into_inner().map_err(|error| failed(&path, &error))?.hash())
-        })?
-    };
-    let parquet =
-        if options.parquet { Some(write_table(out, &segment_name, table_name)?) } else { None };
-    let last = exported_entries.entries;
-    exported_entries.segments.push(Segment {
-        file: segment_name,
-        sha256,
-        first,
-        last,
-        head: leaf,
-        parquet,
-    });
-    Ok(())
-}
+        writer.finish().map(drop).map_err(|error| Finding::io(path, error))
+    }
 
-/// Compares a segment of an interrupted export with the source, and returns its hash.
-fn compare(
-    path: &Path,
-    each: &mut impl FnMut(&mut dyn FnMut(&Pair) -> Result<(), Finding>) -> Result<(), Finding>,
-) -> Result<Digest, Finding> {
-    let differs = || {
-        let reason = "the segment doesn't match the log: export to another folder, or remove the \
-                      segment if its size should change";
-        failed(path, &reason)
-    };
-    let open = || File::open(path).map_err(|error| failed(path, &error));
-    let mut reader = Reader::new(BufReader::new(open()?));
-    let mut existing = Pair::default();
-    each(&mut |pair| match reader.read(&mut existing) {
-        Ok(true) if existing == *pair => Ok(()),
-        Ok(_) | Err(_) => Err(differs()),
-    })?;
-    match reader.read(&mut existing) {
-        Ok(false) => digest(open()?).map_err(|error| failed(path, &error)),
-        Ok(true) | Err(_) => Err(differs()),
+    fn write_segment(&mut self, out: &Path, options: ExportOptions) -> Result<Segment, Finding> {
+        let first = self.tree.size().saturating_add(1);
+        let last = self.tree.size().saturating_add(options.segment.max(1));
+        let name = file_name(first, "jsonl");
+        let path = out.join(&name);
+        let sha256 = publish(&path, |file, part| {
+            self.write_entries(file, part, last)?;
+            // A segment of an interrupted export may be the only evidence of another history.
+            if path.exists() && sha256_of(&path)? != sha256_of(part)? {
+                let reason = "the segment doesn't match the log: export to another folder, or \
+                              remove the segment if its size should change";
+                return Err(Finding::io(&path, reason));
+            }
+            Ok(())
+        })?;
+        let mut parquet = None;
+        if options.parquet {
+            let table_name = file_name(first, "parquet");
+            let sha256 = publish(&out.join(&table_name), |file, _| write_table(&path, file))?;
+            parquet = Some(HashedFile { file: table_name, sha256 });
+        }
+        Ok(Segment { file: name, sha256, first, last: self.tree.size(), head: self.leaf, parquet })
     }
 }
 
-/// Refuses, because this program was built without the feature `parquet`.
 #[cfg(not(feature = "parquet"))]
-fn write_table(out: &Path, _: &str, table_name: String) -> Result<HashedFile, Finding> {
-    Err(failed(&out.join(table_name), &"this program was built without Parquet"))
+fn write_table(segment: &Path, _: &File) -> Result<(), Finding> {
+    Err(Finding::io(segment, "this program was built without Parquet"))
 }
 
-/// Writes a finished segment as Parquet too.
 #[cfg(feature = "parquet")]
-fn write_table(out: &Path, segment_name: &str, table_name: String) -> Result<HashedFile, Finding> {
-    let from = out.join(segment_name);
-    let path = out.join(&table_name);
-    let input = File::open(&from).map_err(|error| failed(&from, &error))?;
-    let mut reader = Reader::new(BufReader::new(input));
-    // An existing file is replaced, because a newer build may write other bytes.
-    publish(out, &table_name, |file| {
-        let mut writer = TableWriter::new(file).map_err(|error| failed(&path, &error))?;
-        let mut pair = Pair::default();
-        while reader.read(&mut pair).map_err(|error| failed(&from, &error))? {
-            writer.push(&pair).map_err(|error| failed(&path, &error))?;
-        }
-        writer.finish().map_err(|error| failed(&path, &error))
-    })?;
-    let sha256 = File::open(&path).and_then(digest).map_err(|error| failed(&path, &error))?;
-    Ok(HashedFile { file: table_name, sha256 })
+fn write_table(segment: &Path, table: &File) -> Result<(), Finding> {
+    let written = super::parquet::write_table(segment, table);
+    written
+        .map_err(|error| Finding::io(segment, format!("it can't be written as Parquet: {error}")))
 }
 
-/// Writes to `{name}.part`, and renames the file when it is durable. A crash leaves only a `.part`
-/// file, which nothing reads.
-fn publish<T>(
-    out: &Path,
-    name: &str,
-    write: impl FnOnce(&mut File) -> Result<T, Finding>,
-) -> Result<T, Finding> {
-    let path = out.join(name);
-    let part = out.join(format!("{name}.part"));
-    let mut file = File::create(&part).map_err(|error| failed(&part, &error))?;
-    let result = write(&mut file)?;
-    let placed = file.sync_all().and_then(|()| fs::rename(&part, &path));
-    let durable = placed.and_then(|()| File::open(out)?.sync_all());
-    durable.map_err(|error| failed(&path, &error))?;
-    Ok(result)
+fn sha256_of(path: &Path) -> Result<Digest, Finding> {
+    file_sha256(path).map_err(|error| Finding::io(path, error))
 }
 
-impl ExportedEntries {
-    fn add(&mut self, pair: &Pair) -> Digest {
-        let leaf = leaf_hash(&pair.entry);
-        self.tree.push(leaf, |_level, _index, _hash| {});
-        self.entries = self.entries.saturating_add(1);
-        self.name.read(self.entries, pair);
-        leaf
-    }
+/// Lets `write` fill `{path}.part`, renames the file when it is durable, and returns its SHA-256. A crash leaves only
+/// a `.part` file, which nothing reads.
+fn publish(
+    path: &Path,
+    write: impl FnOnce(&File, &Path) -> Result<(), Finding>,
+) -> Result<Digest, Finding> {
+    let mut part = path.to_owned();
+    part.as_mut_os_string().push(".part");
+    let file = File::create(&part).map_err(|error| Finding::io(&part, error))?;
+    write(&file, &part)?;
+    let placed = file.sync_all().and_then(|()| fs::rename(&part, path));
+    let durable = placed.and_then(|()| File::open(path.with_file_name("."))?.sync_all());
+    durable.map_err(|error| Finding::io(path, error))?;
+    sha256_of(path)
 }

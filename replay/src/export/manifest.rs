@@ -6,47 +6,43 @@ use serde::{Deserialize, Serialize};
 use strongroom_ledger::{Digest, Head, TreeHead};
 
 /// The manifest's file name.
-pub const MANIFEST: &str = "manifest.json";
+pub(crate) const MANIFEST: &str = "manifest.json";
 /// The format that this version writes and reads.
-pub const FORMAT: &str = "strongroom-export/1";
+pub(crate) const FORMAT: &str = "strongroom-export/1";
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Manifest {
+pub(crate) struct Manifest {
     /// [`FORMAT`].
-    pub format: String,
-    /// The id in the charter.
-    pub log: Option<String>,
+    pub(crate) format: String,
     /// The log's name in checkpoints.
-    pub origin: Option<String>,
-    /// Always 1.
-    pub first: u64,
-    pub last: u64,
+    pub(crate) origin: Option<String>,
+    pub(crate) last: u64,
     /// The leaf of the last entry.
-    pub head: Digest,
-    pub tree: TreeHead,
-    pub segments: Vec<Segment>,
+    pub(crate) head: Digest,
+    pub(crate) tree: TreeHead,
+    pub(crate) segments: Vec<Segment>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct Segment {
-    pub file: String,
-    pub sha256: Digest,
-    pub first: u64,
-    pub last: u64,
+pub(crate) struct Segment {
+    pub(crate) file: String,
+    pub(crate) sha256: Digest,
+    pub(crate) first: u64,
+    pub(crate) last: u64,
     /// The leaf of the last entry.
-    pub head: Digest,
+    pub(crate) head: Digest,
     /// The file with the same entries as a Parquet table.
-    pub parquet: Option<HashedFile>,
+    pub(crate) parquet: Option<HashedFile>,
 }
 
 /// A file in the manifest's folder.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
-pub struct HashedFile {
-    pub file: String,
-    pub sha256: Digest,
+pub(crate) struct HashedFile {
+    pub(crate) file: String,
+    pub(crate) sha256: Digest,
 }
 
 /// The name of the file that begins with entry `first`.
@@ -55,11 +51,20 @@ pub(super) fn file_name(first: u64, extension: &str) -> String {
 }
 
 impl Manifest {
-    /// Checks that the segments have the expected names and no gaps.
-    pub(super) fn check_segments(&self) -> Result<(), String> {
-        if self.format != FORMAT {
-            return Err(format!("the format is `{}`, but expected `{FORMAT}`", self.format));
+    /// Reads the format first, so that a newer manifest isn't reported as a damaged one.
+    pub(super) fn parse(text: &[u8]) -> Result<Self, String> {
+        let json: serde_json::Value =
+            serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        if let Some(format) = json.get("format").filter(|format| *format != FORMAT) {
+            return Err(format!("the format is {format}, but this release reads `{FORMAT}`"));
         }
+        let manifest: Self = serde_json::from_slice(text).map_err(|error| error.to_string())?;
+        manifest.check_segments()?;
+        Ok(manifest)
+    }
+
+    /// Checks that the segments have the expected names and no gaps.
+    fn check_segments(&self) -> Result<(), String> {
         let mut next = 1;
         for segment in &self.segments {
             let parquet = segment.parquet.as_ref();
@@ -77,10 +82,9 @@ impl Manifest {
             }
             next = segment.last.saturating_add(1);
         }
-        if self.first != 1 || self.last.checked_add(1) != Some(next) {
+        if self.last.checked_add(1) != Some(next) {
             return Err(format!(
-                "the manifest says that it has entries {} to {}, but its segments have 1 to {}",
-                self.first,
+                "the manifest says that it has {} entries, but its segments have {}",
                 self.last,
                 next.saturating_sub(1)
             ));
@@ -114,15 +118,13 @@ impl Manifest {
             );
             return Err(Finding::at(Fault::BadManifest, position, message));
         }
-        let log = origin.map(|origin| origin.log.to_string());
         let origin = origin.map(|origin| origin.to_string());
-        if self.log != log || self.origin != origin {
+        if self.origin != origin {
             let text = |name: &Option<String>| name.clone().unwrap_or_else(|| "no log".to_owned());
             let message = format!(
-                "the segments belong to {}, but the manifest says {} and log {}",
+                "the segments belong to {}, but the manifest says {}",
                 text(&origin),
-                text(&self.origin),
-                text(&self.log)
+                text(&self.origin)
             );
             return Err(Finding::of(Fault::BadManifest, message));
         }

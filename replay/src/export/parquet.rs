@@ -12,9 +12,15 @@ use parquet::{
     },
     schema::parser::parse_message_type,
 };
-use std::io::Write;
+use std::fs::File;
+use std::io::BufReader;
+use std::path::Path;
 use std::sync::Arc;
-use strongroom_ledger::{EntryRef, Payload, export::Pair, leaf_hash};
+use strongroom_ledger::{
+    EntryRef, Payload,
+    export::{Pair, Reader},
+    leaf_hash,
+};
 
 /// One row for each event. The hashes are hexadecimal.
 const SCHEMA: &str = "message event {
@@ -41,26 +47,30 @@ struct RowGroup {
     bytes: usize,
 }
 
-pub(super) struct TableWriter<W: Write + Send> {
-    writer: SerializedFileWriter<W>,
-    group: RowGroup,
-}
-
 fn text(value: &impl ToString) -> ByteArray {
     value.to_string().into_bytes().into()
 }
 
-impl<W: Write + Send> TableWriter<W> {
-    pub(super) fn new(out: W) -> Result<Self, ParquetError> {
-        let schema = Arc::new(parse_message_type(SCHEMA)?);
-        let level = ZstdLevel::try_new(3)?;
-        let properties = WriterProperties::builder().set_compression(Compression::ZSTD(level));
-        let writer = SerializedFileWriter::new(out, schema, Arc::new(properties.build()))?;
-        Ok(Self { writer, group: RowGroup::default() })
+/// Writes the events of the segment at a path to `table`.
+pub(super) fn write_table(segment: &Path, table: &File) -> Result<(), ParquetError> {
+    let schema = Arc::new(parse_message_type(SCHEMA)?);
+    let compression = Compression::ZSTD(ZstdLevel::try_new(3)?);
+    let properties = WriterProperties::builder().set_compression(compression).build();
+    let mut writer = SerializedFileWriter::new(table, schema, Arc::new(properties))?;
+    let mut group = RowGroup::default();
+    for pair in Reader::new(BufReader::new(File::open(segment)?)) {
+        if group.bytes >= GROUP_BYTES {
+            std::mem::take(&mut group).write(writer.next_row_group()?)?;
+        }
+        group.push(&pair.map_err(|error| ParquetError::External(error.into()))?)?;
     }
+    group.write(writer.next_row_group()?)?;
+    writer.close().map(drop)
+}
 
+impl RowGroup {
     /// Adds an entry's events. Fails if the entry is malformed.
-    pub(super) fn push(&mut self, pair: &Pair) -> Result<(), ParquetError> {
+    fn push(&mut self, pair: &Pair) -> Result<(), ParquetError> {
         let refuse = |reason: &dyn ToString| ParquetError::General(reason.to_string());
         let entry = EntryRef::parse(&pair.entry).map_err(|error| refuse(&error))?;
         let payload = Payload::parse(&pair.payload).map_err(|error| refuse(&error))?;
@@ -72,48 +82,34 @@ impl<W: Write + Send> TableWriter<W> {
         let hashes = hashes.map(|hash| text(&hash));
         // Positions are below 2^53.
         let position = i64::try_from(entry.position.get()).unwrap_or(i64::MAX);
-        let group = &mut self.group;
         // The first element is the command.
         for (number, element) in (1..).zip(payload.elements().iter().skip(1)) {
             let no_event = || refuse(&format!("entry {position} has no event {number}"));
             let event = StoredEvent::read(element).ok_or_else(no_event)?;
             let event_columns = [event.stream, event.kind, event.fields].map(|part| text(&part));
-            group.position.push(position);
-            group.number.push(number);
+            self.position.push(position);
+            self.number.push(number);
             let entry_columns = [time.clone(), actor.clone(), command.clone()];
             let row = entry_columns.into_iter().chain(event_columns).chain(hashes.clone());
-            group.texts.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
-            group.bytes =
-                group.bytes.saturating_add(element.len()).saturating_add(OTHER_COLUMNS_BYTES);
+            self.texts.iter_mut().zip(row).for_each(|(column, value)| column.push(value));
+            self.bytes =
+                self.bytes.saturating_add(element.len()).saturating_add(OTHER_COLUMNS_BYTES);
         }
-        if group.bytes >= GROUP_BYTES { self.end_group() } else { Ok(()) }
-    }
-
-    fn end_group(&mut self) -> Result<(), ParquetError> {
-        let RowGroup { position, number, texts, bytes: _ } = std::mem::take(&mut self.group);
-        let mut out = self.writer.next_row_group()?;
-        write::<Int64Type, _>(&mut out, &position)?;
-        write::<Int64Type, _>(&mut out, &number)?;
-        for column in &texts {
-            write::<ByteArrayType, _>(&mut out, column)?;
-        }
-        out.close()?;
         Ok(())
     }
 
-    /// Writes the last row group and the footer.
-    pub(super) fn finish(mut self) -> Result<(), ParquetError> {
-        if !self.group.position.is_empty() {
-            self.end_group()?;
+    fn write(self, mut out: SerializedRowGroupWriter<'_, &File>) -> Result<(), ParquetError> {
+        write_column::<Int64Type>(&mut out, &self.position)?;
+        write_column::<Int64Type>(&mut out, &self.number)?;
+        for column in &self.texts {
+            write_column::<ByteArrayType>(&mut out, column)?;
         }
-        self.writer.close()?;
-        Ok(())
+        out.close().map(drop)
     }
 }
 
-/// Writes the next column.
-fn write<T: DataType, W: Write + Send>(
-    out: &mut SerializedRowGroupWriter<'_, W>,
+fn write_column<T: DataType>(
+    out: &mut SerializedRowGroupWriter<'_, &File>,
     values: &[T::T],
 ) -> Result<(), ParquetError> {
     let Some(mut column) = out.next_column()? else { return Ok(()) };

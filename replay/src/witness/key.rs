@@ -1,7 +1,7 @@
 //! The file with a witness's private key: one line, readable only by its owner.
 
-use super::failed;
 use crate::finding::Finding;
+use clap::ValueEnum;
 use rand::{RngCore as _, rngs::OsRng};
 use std::path::Path;
 use strongroom_ledger::{KeyName, SEED_BYTES, VerifierKey, WitnessKey};
@@ -12,16 +12,18 @@ use zeroize::Zeroizing;
 const FORMAT: &str = "strongroom-witness-key/1";
 
 /// The algorithm of a witness's signatures.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
 pub enum WitnessKind {
     /// cosignature/v1 (type 0x04).
     Ed25519,
     /// Post-quantum (type 0x06), which C2SP tlog-witness recommends.
+    #[value(name = "ml-dsa-44")]
     MlDsa44,
 }
 
 impl WitnessKind {
-    const fn name(self) -> &'static str {
+    /// The name in the file, and in charters.
+    pub const fn name(self) -> &'static str {
         match self {
             Self::Ed25519 => "ed25519",
             Self::MlDsa44 => "ml-dsa-44",
@@ -46,10 +48,10 @@ pub fn create_witness_key(
 ) -> Result<VerifierKey, Finding> {
     let mut seed = Zeroizing::new([0; SEED_BYTES]);
     OsRng.fill_bytes(seed.as_mut());
-    let key = kind.key(name, &seed).map_err(|error| failed(path, &error))?;
+    let key = kind.key(name, &seed).map_err(|error| Finding::io(path, error))?;
     let line = key_line(kind, name, &seed);
     let written = write_durably(path, line.as_bytes(), Existing::Keep);
-    written.map_err(|error| failed(path, &error))?;
+    written.map_err(|error| Finding::io(path, error))?;
     Ok(key.verifier().clone())
 }
 
@@ -69,20 +71,13 @@ fn key_line(kind: WitnessKind, name: &str, seed: &[u8; SEED_BYTES]) -> Zeroizing
 
 /// Reads a file from [`create_witness_key`]. Refuses if others than the owner can read it.
 pub fn read_witness_key(path: &Path) -> Result<WitnessKey, Finding> {
-    let text = read_secret_text(path).map_err(|error| failed(path, &error))?;
-    let refuse = || failed(path, &"not a witness key: create one with `witness init`");
-    let mut words = text.expose().trim_end().split(' ');
-    let mut next = || words.next().ok_or_else(refuse);
-    let format = next()?;
-    let kind = next()?;
-    let name = next()?;
-    let seed = next()?;
-    let kind = [WitnessKind::Ed25519, WitnessKind::MlDsa44]
-        .into_iter()
-        .find(|candidate| candidate.name() == kind);
-    let kind = kind.filter(|_| format == FORMAT).ok_or_else(refuse)?;
+    let text = read_secret_text(path).map_err(|error| Finding::io(path, error))?;
+    let refuse = || Finding::io(path, "not a witness key: create one with `witness init`");
+    let words: Vec<_> = text.expose().trim_end().split(' ').collect();
+    let [FORMAT, kind, name, seed] = words[..] else { return Err(refuse()) };
+    let kind = WitnessKind::from_str(kind, false).map_err(|_| refuse())?;
     let seed = unhex(seed).ok_or_else(refuse)?;
-    kind.key(name, &seed).map_err(|error| failed(path, &error))
+    kind.key(name, &seed).map_err(|error| Finding::io(path, error))
 }
 
 fn unhex(text: &str) -> Option<Zeroizing<[u8; SEED_BYTES]>> {

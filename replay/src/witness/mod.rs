@@ -7,8 +7,9 @@ mod server;
 pub use key::{WitnessKind, create_witness_key, read_witness_key};
 pub use server::serve;
 
-use crate::finding::{Fault, Finding};
+use crate::finding::Finding;
 use std::collections::BTreeMap;
+use std::fmt::Display;
 use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
@@ -57,10 +58,6 @@ impl WitnessResponse {
     }
 }
 
-fn failed(path: &Path, error: &dyn ToString) -> Finding {
-    Finding::of(Fault::Unreadable, format!("{}: {}", path.display(), error.to_string()))
-}
-
 /// The name of a log's file in the witness's folder.
 fn file_name(origin: &str, extension: &str) -> String {
     format!("{}.{extension}", Digest::of(origin.as_bytes()))
@@ -70,9 +67,9 @@ impl Witness {
     /// Opens a witness's folder for the logs in the policy. The policy's witnesses are ignored.
     pub fn open(folder: &Path, key: WitnessKey, policy: &WitnessPolicy) -> Result<Self, Finding> {
         let path = folder.join("lock");
-        let lock = File::create(&path).map_err(|error| failed(&path, &error))?;
+        let lock = File::create(&path).map_err(|error| Finding::io(&path, error))?;
         let in_use = "another witness uses this folder: stop it first";
-        lock.try_lock().map_err(|_| failed(&path, &in_use))?;
+        lock.try_lock().map_err(|_| Finding::io(&path, in_use))?;
         let mut logs = BTreeMap::new();
         for verifier in policy.logs() {
             let origin = verifier.origin().as_str().to_owned();
@@ -177,26 +174,19 @@ fn own_note(origin: &str, note: &Note, cosignature: Option<&NoteSignature>) -> S
     format!("{}\n{lines}", note.text())
 }
 
-/// What a witness cosigned last of a log.
-pub struct LastSeen {
-    pub origin: String,
-    pub head: TreeHead,
-}
-
-/// Reads a witness's folder. The witness can run meanwhile.
-pub fn last_seen(folder: &Path) -> Result<Vec<LastSeen>, Finding> {
-    let files = std::fs::read_dir(folder).map_err(|error| failed(folder, &error))?;
+/// Returns what a witness cosigned last of each log. The witness can run meanwhile.
+pub fn last_seen(folder: &Path) -> Result<Vec<Checkpoint>, Finding> {
+    let files = std::fs::read_dir(folder).map_err(|error| Finding::io(folder, error))?;
     let mut seen = Vec::new();
     for file in files {
-        let path = file.map_err(|error| failed(folder, &error))?.path();
+        let path = file.map_err(|error| Finding::io(folder, error))?.path();
         if path.extension().is_none_or(|extension| extension != "checkpoint") {
             continue;
         }
-        let text = std::fs::read_to_string(&path).map_err(|error| failed(&path, &error))?;
-        let note = text.parse::<Note>().map_err(|error| failed(&path, &error))?;
+        let text = std::fs::read_to_string(&path).map_err(|error| Finding::io(&path, error))?;
+        let note = text.parse::<Note>().map_err(|error| Finding::io(&path, error))?;
         let checkpoint = note.text().parse::<Checkpoint>();
-        let checkpoint = checkpoint.map_err(|error| failed(&path, &error))?;
-        seen.push(LastSeen { origin: checkpoint.origin().to_owned(), head: checkpoint.head() });
+        seen.push(checkpoint.map_err(|error| Finding::io(&path, error))?);
     }
     Ok(seen)
 }
@@ -208,14 +198,12 @@ fn last_cosigned(folder: &Path, verifier: &LogVerifier) -> Result<Option<TreeHea
     let text = match std::fs::read_to_string(&path) {
         Ok(text) => text,
         Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(error) => return Err(failed(&path, &error)),
+        Err(error) => return Err(Finding::io(&path, error)),
     };
-    let damaged = |error: &dyn ToString| {
-        let reason = format!(
-            "the witness's last checkpoint is damaged, so create a new key and a new folder: {}",
-            error.to_string()
-        );
-        failed(&path, &reason)
+    let damaged = |error: &dyn Display| {
+        let advice =
+            "the witness's last checkpoint is damaged, so create a new key and a new folder";
+        Finding::io(&path, format!("{advice}: {error}"))
     };
     let note: Note = text.parse().map_err(|error: strongroom_ledger::NoteError| damaged(&error))?;
     let signed = verifier.verify(&note).map_err(|error| damaged(&error))?;

@@ -2,15 +2,14 @@
 //! because cosignatures prove themselves.
 
 use super::{Witness, WitnessResponse};
-use hyper::body::{Body, Bytes, Frame, Incoming, SizeHint};
+use hyper::body::{Body as _, Incoming};
 use hyper::{Method, Request, Response, header, server::conn::http1, service::service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use std::convert::Infallible;
 use std::future::poll_fn;
 use std::io;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
 use std::time::Duration;
 use strongroom_ledger::NOTE_LIMIT;
 use tokio::net::{TcpListener, TcpStream};
@@ -56,7 +55,7 @@ async fn connection(stream: TcpStream, witness: Arc<Witness>, permit: OwnedSemap
 async fn answer(
     request: Request<Incoming>,
     witness: Arc<Witness>,
-) -> Result<Response<FullBody>, Infallible> {
+) -> Result<Response<String>, Infallible> {
     let path = request.uri().path().to_owned();
     let answer = match (request.method(), path.as_str()) {
         (&Method::POST, "/add-checkpoint") => {
@@ -81,7 +80,7 @@ async fn answer(
         (_, "/add-checkpoint") => WitnessResponse::text(405, "use POST for /add-checkpoint\n"),
         (_, _) => WitnessResponse::text(404, ROUTES),
     };
-    let mut response = Response::new(FullBody(Some(answer.body.into())));
+    let mut response = Response::new(answer.body);
     *response.status_mut() = hyper::StatusCode::from_u16(answer.status).unwrap_or_default();
     let content_type = header::HeaderValue::from_static(answer.content_type);
     response.headers_mut().insert(header::CONTENT_TYPE, content_type);
@@ -101,27 +100,4 @@ async fn read_body(body: Incoming) -> Result<String, (u16, &'static str)> {
         bytes.extend_from_slice(&data);
     }
     String::from_utf8(bytes).map_err(|_| (400, "the request is not UTF-8 text\n"))
-}
-
-struct FullBody(Option<Bytes>);
-
-impl Body for FullBody {
-    type Data = Bytes;
-    type Error = Infallible;
-
-    fn poll_frame(
-        mut self: Pin<&mut Self>,
-        _: &mut Context<'_>,
-    ) -> Poll<Option<Result<Frame<Bytes>, Infallible>>> {
-        Poll::Ready(self.0.take().map(|bytes| Ok(Frame::data(bytes))))
-    }
-
-    fn is_end_stream(&self) -> bool {
-        self.0.is_none()
-    }
-
-    fn size_hint(&self) -> SizeHint {
-        let length = self.0.as_ref().map_or(0, Bytes::len);
-        SizeHint::with_exact(u64::try_from(length).unwrap_or(u64::MAX))
-    }
 }

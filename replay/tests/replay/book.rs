@@ -25,6 +25,7 @@ use strongroom_ledger::{
     leaf_hash,
 };
 use strongroom_store::{Options, PostgresLog, SqliteAudit, SqliteLog};
+use strongroom_test_log::BlockingAudit as _;
 use uuid::Uuid;
 
 /// The seed of the Ethereum wallet's key.

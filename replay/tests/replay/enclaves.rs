@@ -39,7 +39,7 @@ fn an_invalid_proof_doesnt_stop_the_others() {
     // The collateral was valid on 1 July 2025.
     let collateral = Collateral::read(&[file], 1_751_328_000).unwrap();
     let source = Source::open(log, None).unwrap();
-    let checks = enclaves(&collateral, source, Expected::default(), |_| ()).unwrap();
+    let checks = enclaves(&collateral, source, Expected::default()).unwrap();
     assert!(matches!(checks[0].outcome, EnclaveOutcome::Invalid(_)));
     assert_eq!(checks[1].outcome, EnclaveOutcome::NoProof);
     let reason = "the enclave made it for another statement".to_owned();

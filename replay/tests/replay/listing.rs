@@ -108,15 +108,15 @@ async fn admit(world: &mut World, record: Digest) {
     world.act(Command::EnactPolicy { proposal }).await.unwrap();
     let machine = SERVER;
     let at = world.now();
-    let standing = ClientStatus::Active { class: classes[0].clone(), review_by: at };
+    let status = ClientStatus::Active { class: classes[0].clone(), review_by: at };
     let author = |signature| Author::Server(Signed { machine, at, signature });
     let set = ClientStatusSet {
         client: CLIENT,
-        standing,
+        status,
         record: Some(record),
         author: author(Bytes::default()),
     };
-    let signature = server().sign(statement::standing(LOG, &set).as_bytes());
+    let signature = server().sign(statement::client_status(LOG, &set).as_bytes());
     let author = author(Bytes(signature.to_bytes().to_vec()));
     world.act(Command::SetClientStatus(ClientStatusSet { author, ..set })).await.unwrap();
 }

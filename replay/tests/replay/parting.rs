@@ -33,23 +33,23 @@ async fn diff_finds_the_first_different_entry() {
     assert!(output.contains("b ends after entry 7"), "{output}");
 
     // Another actor in entry 10, and hashes that fit to it.
-    let mut parted = pairs.clone();
-    let entry = String::from_utf8(parted[9].entry.clone()).unwrap();
-    parted[9].entry = entry.replace("\"actor\":\"saga\"", "\"actor\":\"sage\"").into_bytes();
-    let (code, output) = diff(&rechained(&parted));
-    assert_eq!(code, i32::from(Fault::Parted.exit_code()), "{output}");
-    assert!(output.contains("PARTED at entry 10"), "{output}");
+    let mut diverged = pairs.clone();
+    let entry = String::from_utf8(diverged[9].entry.clone()).unwrap();
+    diverged[9].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
+    let (code, output) = diff(&rechained(&diverged));
+    assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
+    assert!(output.contains("DIVERGED at entry 10"), "{output}");
     assert!(output.contains("a:   {\"position\":10"), "{output}");
     assert!(output.contains("b:   {\"position\":10"), "{output}");
-    assert!(output.contains("sage"), "{output}");
+    assert!(output.contains("walker"), "{output}");
 
     let mut payload = pairs.clone();
     payload[3].payload.push(b' ');
     std::fs::write(&other, bytes(&payload)).unwrap();
     let (code, output) = run(&["--json", "diff", log, other.to_str().unwrap()]);
-    assert_eq!(code, i32::from(Fault::Parted.exit_code()), "{output}");
+    assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
     let object: serde_json::Value = serde_json::from_str(&output).unwrap();
-    assert_eq!((&object["verdict"], &object["position"]), (&"parted".into(), &4.into()));
+    assert_eq!((&object["verdict"], &object["position"]), (&"diverged".into(), &4.into()));
     assert_eq!(object["payload_only"], true);
     assert_eq!(object["a"]["prev"], object["b"]["prev"]);
 }

@@ -5,6 +5,7 @@ use crate::book::{house, house_at, live, run};
 use crate::cluster::Cluster;
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
+use strongroom_test_log::BlockingAudit as _;
 
 #[tokio::test]
 async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
@@ -41,7 +42,7 @@ async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {
         assert!(output.contains("entry 9"), "{output}");
     }
     let (code, output) = run(&["diff", &url, &export]);
-    assert_eq!(code, i32::from(Fault::Parted.exit_code()), "{output}");
+    assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
     assert!(output.contains("the entries are equal, but their payloads differ"), "{output}");
     let evidence = path("evidence.jsonl");
     assert_eq!(run(&["export", &url, &evidence]).0, 0);

@@ -77,8 +77,8 @@ async fn owed(world: &World) -> (EpochFacts, Claims) {
 async fn deposit_tokens(world: &mut World) {
     let mut policy = world.policy(2);
     let id = CONTRACT.parse().unwrap();
-    let least_sweep = Amount::new(1);
-    policy.tokens.0.insert(usdc(), Token { id, decimals: 6, least_sweep, closed: false });
+    let min_sweep = Amount::new(1);
+    policy.tokens.0.insert(usdc(), Token { id, decimals: 6, min_sweep, closed: false });
     let proposal = agree(world, Subject::PolicyChange(policy)).await;
     world.act(Command::EnactPolicy { proposal }).await.unwrap();
     let place = format!("{}#7", Digest([3; 32]));

@@ -16,6 +16,7 @@ use strongroom_domain::{
 use strongroom_ledger::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
+use strongroom_test_log::BlockingAudit as _;
 
 /// The certificate that the quorum signs. Resumptions with smaller numbers may have been given up.
 fn certificate(world: &World, number: u32, abandoned: Head) -> LogResumed {
@@ -141,7 +142,7 @@ async fn a_resumed_log_is_valid_and_shows_its_resumption() {
     assert!(crate::python::python(&[&out]).0);
     let lost = book.file("lost.db");
     let (code, output) = run(&["diff", lost.to_str().unwrap(), log]);
-    assert_eq!(code, i32::from(Fault::Parted.exit_code()), "{output}");
+    assert_eq!(code, i32::from(Fault::Diverged.exit_code()), "{output}");
     assert!(output.contains("charter.log-resumed"), "{output}");
     assert_eq!(find(&continued, "charter.log-resumed"), common);
 }

@@ -125,7 +125,6 @@ async fn changed_segments_and_manifests_are_noticed() {
         ("\"first\": 11", "\"first\": 12"),
         ("strongroom-export/1", "strongroom-export/2"),
         ("\"origin\": \"strongroom/", "\"origin\": \"strongroom/0"),
-        (&format!("\"log\": \"{}\"", crate::world::LOG), "\"log\": null"),
         ("entries-000000000011.jsonl", "../log.jsonl"),
         (&format!("\"size\": {count}") as &str, &format!("\"size\": {}", count + 1)),
     ] {

@@ -7,6 +7,7 @@ use std::io::Cursor;
 use strongroom_ledger::{export::Pair, leaf_hash};
 use strongroom_replay::{Expected, Fault, Source, Verifier, verify};
 use strongroom_store::SqliteAudit;
+use strongroom_test_log::BlockingAudit as _;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
@@ -42,7 +43,7 @@ async fn a_log_is_verified_while_a_server_writes_it() {
 /// too long.
 fn fault(before: &Verifier, rest: Vec<u8>) -> Option<Fault> {
     let mut source = Source::reader(Box::new(Cursor::new(rest)));
-    verify(&mut source, &mut before.clone(), |_| {}).err().map(|finding| finding.fault)
+    verify(&mut source, &mut before.clone()).err().map(|finding| finding.fault)
 }
 
 /// Changes each byte of the file in turn.
@@ -128,7 +129,7 @@ async fn changes_to_the_servers_file_are_noticed() {
     let changes = [
         (
             "UPDATE entries SET entry = CAST(replace(CAST(entry AS TEXT),
-             '\"actor\":\"saga\"', '\"actor\":\"sage\"') AS BLOB) WHERE position = 20",
+             '\"actor\":\"worker\"', '\"actor\":\"walker\"') AS BLOB) WHERE position = 20",
             Fault::Altered,
         ),
         (
@@ -276,7 +277,7 @@ async fn approvals_are_invalid_in_a_log_with_another_beginning() {
     let book = Book::written().await;
     let mut pairs = book.pairs();
     let entry = String::from_utf8(pairs[0].entry.clone()).unwrap();
-    pairs[0].entry = entry.replace("\"actor\":\"saga\"", "\"actor\":\"sage\"").into_bytes();
+    pairs[0].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
     let (exit_code, output) = book.judged_unpinned(&rechained(&pairs));
     assert_eq!(exit_code, code(Fault::BadSignature), "{output}");
     assert!(output.contains("approval-signature"), "{output}");
@@ -289,7 +290,7 @@ async fn a_rewritten_end_is_not_the_pinned_head() {
     let mut other = pairs.clone();
     let last = other.len() - 1;
     let entry = String::from_utf8(other[last].entry.clone()).unwrap();
-    other[last].entry = entry.replace("\"actor\":\"saga\"", "\"actor\":\"sage\"").into_bytes();
+    other[last].entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
     let (exit_code, output) = book.judged(&other);
     assert_eq!(exit_code, code(Fault::OtherHead), "{output}");
     assert_eq!(book.judged_unpinned(&other).0, 0, "nothing in the log itself tells");

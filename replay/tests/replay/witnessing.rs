@@ -8,6 +8,7 @@ use strongroom_ledger::{AddCheckpoint, Note, Receipt, TreeHead, export::Pair, le
 use strongroom_replay::{Fault, Witness, read_policy, read_receipt};
 use strongroom_secrets::hd::check_words;
 use strongroom_store::SqliteAudit;
+use strongroom_test_log::BlockingAudit as _;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()
@@ -94,7 +95,7 @@ async fn a_rewritten_log_is_reported_as_a_fork() {
     // It is also noticed if only the last entry differs.
     let mut last = pairs.clone();
     let entry = String::from_utf8(last.pop().unwrap().entry).unwrap();
-    let entry = entry.replace("\"actor\":\"saga\"", "\"actor\":\"sage\"").into_bytes();
+    let entry = entry.replace("\"actor\":\"worker\"", "\"actor\":\"walker\"").into_bytes();
     last.push(Pair { entry, payload: pairs.last().unwrap().payload.clone() });
     std::fs::write(&file, bytes(&last)).unwrap();
     let (exit_code, output) =

@@ -4,7 +4,7 @@
 use strongroom_chains::threshold::{PublicKey, combine, signing_rounds};
 use strongroom_chains::{SignedTx, TransferContext, check};
 use strongroom_domain::key::{CeremonyPlan, KeyChange, RoundPublished};
-use strongroom_domain::protocol::{Order, Reply, Sealed, SignerBroadcast, Work};
+use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
 use strongroom_domain::transfer::AttemptSigned;
 use strongroom_domain::{Bytes, Command, KeyId, ProposalId, SignerId, TransferId, planned_change};
 use uuid::Uuid;
@@ -15,7 +15,11 @@ use super::world::World;
 use super::{Kind, Size};
 
 impl World {
-    fn letters_to(&self, signer: usize, private_messages: &[Sealed]) -> Vec<Sealed> {
+    fn letters_to(
+        &self,
+        signer: usize,
+        private_messages: &[PrivateMessage],
+    ) -> Vec<PrivateMessage> {
         let id = self.ids[signer];
         private_messages
             .iter()
@@ -73,7 +77,7 @@ impl World {
         let (Work::Ceremony { key } | Work::Change { key, .. }) = work else { panic!() };
         // The shares of a new key have epoch 1.
         let epoch = if let Work::Change { epoch, .. } = work { epoch } else { 1 };
-        let mut previous_letters: Vec<Sealed> = Vec::new();
+        let mut previous_letters: Vec<PrivateMessage> = Vec::new();
         for round in 1.. {
             let order = |signer| {
                 let private_messages = self.letters_to(signer, &previous_letters);
@@ -89,7 +93,7 @@ impl World {
             let mut ended = 0;
             for (signer, reply) in self.ids.clone().into_iter().zip(self.ask(orders)) {
                 match reply {
-                    Reply::Spoke { message: package, private_messages: sealed } => {
+                    Reply::Stepped { message: package, private_messages: sealed } => {
                         private_messages.extend(sealed);
                         if !package.as_slice().is_empty() {
                             let broadcast = RoundPublished { signer, epoch, round, package };
@@ -128,7 +132,7 @@ impl World {
         let signers = custody.signers.clone();
         let places: Vec<usize> = signers.iter().map(|signer| self.place(*signer)).collect();
         let mut previous_broadcasts = Vec::<SignerBroadcast>::new();
-        let mut previous_letters = Vec::<Sealed>::new();
+        let mut previous_letters = Vec::<PrivateMessage>::new();
         let mut broadcasts = Vec::new();
         for round in 1..=signing_rounds(active.plan.protocol).unwrap() {
             let order = |place: &usize| {
@@ -141,7 +145,9 @@ impl World {
             let mut round_broadcasts = Vec::new();
             let mut next = Vec::new();
             for (signer, reply) in signers.iter().copied().zip(self.ask(orders)) {
-                let Reply::Spoke { message, private_messages } = reply else { panic!("{reply:?}") };
+                let Reply::Stepped { message, private_messages } = reply else {
+                    panic!("{reply:?}")
+                };
                 next.extend(private_messages);
                 round_broadcasts.push(SignerBroadcast { signer, message });
             }

@@ -48,7 +48,7 @@ pub(crate) fn measure(kind: Kind) {
         let second = world.ask(vec![(1, commit)]);
         let both = world.ids.iter().copied().zip(first.into_iter().chain(second));
         let broadcasts = both.map(|(signer, reply)| {
-            let Reply::Spoke { message, .. } = reply else { panic!("{reply:?}") };
+            let Reply::Stepped { message, .. } = reply else { panic!("{reply:?}") };
             SignerBroadcast { signer, message }
         });
         let sign = frost_round(transfer, &session, 2, broadcasts.collect());

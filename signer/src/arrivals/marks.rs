@@ -63,7 +63,6 @@ pub(super) struct WaitingTime {
     /// The entry's date, from the server.
     pub(super) dated: Timestamp,
     /// The earliest time by which the entry had certainly arrived.
-    #[serde(rename = "seen")]
     pub(super) arrived_by: Timestamp,
 }
 

@@ -49,7 +49,6 @@ pub struct Arrival {
     /// The decision that the entry contains.
     pub start: WaitStart,
     /// The entry's date if it arrived promptly, or else its arrival.
-    #[serde(rename = "from")]
     pub starts_at: Timestamp,
 }
 

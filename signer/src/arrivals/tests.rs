@@ -173,7 +173,7 @@ fn the_journals_encoding_does_not_change() {
         let arrival = Arrival { start, starts_at: at(0) };
         let text = serde_json::to_string(&arrival).unwrap();
         let golden =
-            format!(r#"{{"start":{{"{name}":"{id}"}},"from":"2026-11-18T11:06:40.000000Z"}}"#);
+            format!(r#"{{"start":{{"{name}":"{id}"}},"starts_at":"2026-11-18T11:06:40.000000Z"}}"#);
         assert_eq!(text, golden);
         assert_eq!(serde_json::from_str::<Arrival>(&text).unwrap(), arrival);
     }

@@ -6,7 +6,7 @@ use super::{Config, Sealing};
 
 fn read(rest: &str) -> Result<Sealing, String> {
     let fixed = "listen = '127.0.0.1:1'\ndata = 'd'\n";
-    let config = toml::from_str::<Config>(&format!("{fixed}{rest}"));
+    let config = Config::parse(&format!("{fixed}{rest}"));
     config.map(|config| config.sealing).map_err(|error| error.to_string())
 }
 
@@ -16,7 +16,6 @@ const VAULT: &str = "[vault]\naddress = 'https://v.example'\nca_certificate = 'c
 #[test]
 fn settings_name_exactly_one_sealing_key() {
     let passphrase = Sealing::Passphrase(PathBuf::from("f"));
-    assert_eq!(read("passphrase_file = 'f'\n"), Ok(passphrase.clone()));
     assert_eq!(read("[sealing]\npassphrase_file = 'f'\n"), Ok(passphrase));
     let token = read(&format!("[sealing]\ntoken_key = 'k-1'\n{TOKEN}"));
     assert_eq!(token, Ok(Sealing::Token("k-1".to_owned())));
@@ -24,9 +23,8 @@ fn settings_name_exactly_one_sealing_key() {
     assert_eq!(vault, Ok(Sealing::Vault("k.1".to_owned())));
 
     for (text, says) in [
-        (String::new(), "no key is named"),
+        (String::new(), "missing field `sealing`"),
         ("[sealing]\n".to_owned(), "exactly one of"),
-        ("passphrase_file = 'f'\n[sealing]\npassphrase_file = 'f'\n".to_owned(), "keep only one"),
         (format!("[sealing]\ntoken_key = 'k'\nvault_key = 'k'\n{TOKEN}{VAULT}"), "exactly one of"),
         (format!("[sealing]\npassphrase_file = 'f'\ntoken_key = 'k'\n{TOKEN}"), "exactly one of"),
         ("[sealing]\ntoken_key = 'k'\n".to_owned(), "add [token]"),

@@ -1,21 +1,15 @@
 //! `strongroom-signer address`: shows an address that this signer derived from its own key, so that
 //! people can compare it with what the server shows.
 
-use std::{
-    io::{Write, stdout},
-    path::Path,
-};
+use std::io::{Write, stdout};
 
 use clap::Args;
 use strongroom_domain::{
-    Address, AddressPath, Branch, Digest, KeyId, WalletId,
-    key::{ActiveKey, Protocol},
+    Address, AddressPath, Branch, KeyId, WalletId,
+    key::{ActiveKey, Custody},
 };
 use strongroom_keystore::pkcs11::KeyKind;
-use strongroom_signer::{
-    own_address::{AddressQuery, WalletKey},
-    shares::ShareName,
-};
+use strongroom_signer::own_address::{AddressQuery, WalletKey};
 
 use super::{OpenedSigner, files::SignerConfigFile};
 use crate::Failure;
@@ -40,17 +34,14 @@ pub(crate) struct Arguments {
 
 /// Works while the signer runs, but may miss the newest entries, because the signer writes up to a mebibyte of them
 /// to disk later.
-pub(crate) fn address(
-    arguments: Arguments,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<(), Failure> {
+pub(crate) fn address(arguments: Arguments) -> Result<(), Failure> {
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let query = match (arguments.index, arguments.address) {
         (Some(index), _) => AddressQuery::At(AddressPath { branch, index }),
         (None, Some(address)) => AddressQuery::Text(address),
         (None, None) => return Err("add --index or --address".into()),
     };
-    let opened = OpenedSigner::open(arguments.file.read_as_owner()?, pinned_genesis)?;
+    let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     let state = opened.audited.state();
     let wallet = WalletKey::of(state, arguments.wallet)?;
     let own_public_key = public_key(&opened, wallet.key, wallet.active)?;
@@ -66,28 +57,16 @@ pub(crate) fn address(
 
 /// The public key of this signer's own share or token key.
 fn public_key(opened: &OpenedSigner, key: KeyId, active: &ActiveKey) -> Result<Vec<u8>, Failure> {
-    let signer = opened.identity.signer();
-    let name = ShareName { key: key.0, signer, epoch: active.epoch };
     let protocol = active.plan.protocol;
     if let Some(kind) = KeyKind::of(protocol) {
         let token = opened.stores.token.as_ref().ok_or("signer.toml has no [token]")?;
         let token_key = token.run(move |token| token.public_key(kind, key.0))?;
         return Ok(token_key.public.to_bytes().0);
     }
-    match protocol {
-        Protocol::FrostSecp256k1Tr | Protocol::Dkls23Secp256k1 | Protocol::FrostEd25519 => {
-            let share = name.load(&opened.sealer, &opened.config.data, protocol)?;
-            Ok(share.public_key())
-        }
-        Protocol::Pkcs11Secp256k1
-        | Protocol::Pkcs11P256
-        | Protocol::Pkcs11Ed25519
-        | Protocol::Pkcs11Rsa2048
-        | Protocol::VaultEd25519
-        | Protocol::MultisigP2wsh
-        | Protocol::MultisigP2tr => {
-            let name = protocol.name();
-            Err(format!("a signer can't show the addresses of a {name} key").into())
-        }
+    if protocol.custody() != Custody::Shares {
+        return Err(
+            format!("a signer can't show the addresses of a {} key", protocol.name()).into()
+        );
     }
+    Ok(opened.share_name(active).load(&opened.sealer, &opened.config.data, protocol)?.public_key())
 }

@@ -3,22 +3,22 @@
 
 use std::{
     io::{IsTerminal, Write, stdin, stdout},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, Command, Digest, KeyId, PersonId, SignerId, decide,
+    Bytes, Command, KeyId, PersonId, decide,
     key::{ActiveKey, BackedUp},
     statement,
 };
 use strongroom_secrets::{Existing, hd::Words, write_durably};
 use strongroom_signer::{
-    backup::{HeldShare, Pieces, Split, rebuild, split},
-    shares::ShareName,
+    backup::{Pieces, Split, rebuild, split},
+    threshold::KeyShare,
 };
 
-use super::{OpenedSigner, files::SignerConfigFile, now, typing};
+use super::{OpenedSigner, files::SignerConfigFile, now, typing, write_confirmation};
 use crate::Failure;
 
 #[derive(Args)]
@@ -41,26 +41,23 @@ pub(crate) struct Arguments {
     /// The output file with the signer's confirmation. It is public, and belongs to `POST
     /// /api/v1/keys/{key}/backups`
     #[arg(long)]
-    word: PathBuf,
+    confirmation: PathBuf,
 }
 
 /// Works while the signer runs. After a crash, destroy the pieces and start again.
-pub(crate) fn backup(
-    arguments: &Arguments,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<(), Failure> {
+pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     let is_at_terminal = stdin().is_terminal() && stdout().is_terminal();
     if arguments.to_files.is_none() && !is_at_terminal {
         return Err("run this at a terminal to see the pieces, or add --to-files".into());
     }
     // Root stays root, because the output goes to a folder that the signer's user may not write to.
-    let opened = OpenedSigner::open(arguments.file.read()?, pinned_genesis)?;
+    let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
-    let share = held_share(&opened, arguments.key, active)?;
+    let share = opened.held_share(active)?;
     let officers = u16::try_from(arguments.officers.len()).unwrap_or(u16::MAX);
     let protocol = active.plan.protocol;
-    let split = split(protocol, share.scalar(), officers, arguments.threshold)?;
-    check_pieces(&split, &share, active, arguments.threshold)?;
+    let split = split(protocol, &share.signing_share(), officers, arguments.threshold)?;
+    check_pieces(&split, &*share, active, arguments.threshold)?;
     let confirmation = confirmation(&opened, arguments, &split.commitment, active.epoch)?;
     let signer = confirmation.signer;
     for (number, (piece, officer)) in (1_u16..).zip(split.pieces.iter().zip(&confirmation.officers))
@@ -80,10 +77,8 @@ pub(crate) fn backup(
         }
     }
     // Written last. Otherwise the log could count a backup of which an officer never got a piece.
-    let mut json = serde_json::to_vec_pretty(&confirmation)?;
-    json.push(b'\n');
-    write_durably(&arguments.word, &json, Existing::Keep)?;
-    let path = arguments.word.display();
+    write_confirmation(&arguments.confirmation, &confirmation)?;
+    let path = arguments.confirmation.display();
     writeln!(
         stdout(),
         "created {officers} pieces, of which {} restore the share. Send the signer's confirmation \
@@ -93,26 +88,11 @@ pub(crate) fn backup(
     Ok(())
 }
 
-/// The share of the epoch in use, if this signer holds it according to the log.
-pub(super) fn held_share(
-    opened: &OpenedSigner,
-    key: KeyId,
-    active: &ActiveKey,
-) -> Result<HeldShare, Failure> {
-    let signer = opened.identity.signer();
-    let name = ShareName { key: key.0, signer, epoch: active.epoch };
-    let share = HeldShare::open(&opened.sealer, &opened.config.data, name, active.plan.protocol)?;
-    if active.index_of(SignerId(signer)) == Some(share.holder) {
-        return Ok(share);
-    }
-    Err("according to the log this signer doesn't hold that share".into())
-}
-
 /// Checks that the first pieces restore the share, and that the commitment matches its public
 /// point.
 fn check_pieces(
     split: &Split,
-    share: &HeldShare,
+    share: &dyn KeyShare,
     active: &ActiveKey,
     threshold: u16,
 ) -> Result<(), Failure> {
@@ -120,7 +100,7 @@ fn check_pieces(
     let pieces: Pieces = first.collect();
     let restored = rebuild(active.plan.protocol, &split.commitment, &pieces)?;
     let public = split.commitment.first().map(Bytes::as_slice);
-    if restored == *share.scalar() && public == Some(share.public.as_slice()) {
+    if restored == share.signing_share() && public == Some(share.verifying_share().as_slice()) {
         return Ok(());
     }
     Err("the pieces don't restore the share, so none was given out".into())
@@ -140,7 +120,7 @@ fn confirmation(
         return Err(format!("person {stranger} is not in the charter").into());
     }
     let mut backup = BackedUp {
-        signer: SignerId(opened.identity.signer()),
+        signer: opened.id(),
         epoch,
         taken_at: now(),
         threshold: arguments.threshold,
@@ -149,7 +129,7 @@ fn confirmation(
         signature: Bytes::default(),
     };
     let text = statement::backup(charter.log, arguments.key, &backup);
-    backup.signature = Bytes(opened.identity.sign_statement(text.as_bytes()).to_vec());
+    backup.signature = opened.identity.sign_text(&text);
     // The log would refuse a wrong backup only after the officers have their pieces, for example if one of them has two.
     let record = Command::BackUpKey { key: arguments.key, backed_up: backup.clone() };
     decide(state, record, backup.taken_at)?;

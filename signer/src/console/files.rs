@@ -19,7 +19,7 @@ pub(crate) struct SignerConfigFile {
 
 impl SignerConfigFile {
     pub(crate) fn read(&self) -> Result<Config, Failure> {
-        Ok(Config::read(&self.config)?)
+        Config::read(&self.config)
     }
 
     /// Reads the configuration. If root runs the command, it continues as the owner of the signer's

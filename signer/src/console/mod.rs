@@ -3,24 +3,26 @@
 
 pub(crate) mod address;
 pub(crate) mod backup;
-mod cosigner_key;
+
 pub(crate) mod files;
 pub(crate) mod offline;
-mod proving;
+
 pub(crate) mod restore;
 pub(crate) mod sealing;
 pub(crate) mod setup;
 mod typing;
 pub(crate) mod visit;
 
-use std::{path::Path, time::SystemTime};
+use std::{path::Path, sync::Arc, time::SystemTime};
 
-use strongroom_domain::{Digest, KeyId, SignerId, Timestamp, audit::Audited, key::ActiveKey};
+use strongroom_domain::{KeyId, SignerId, Timestamp, audit::Audited, key::ActiveKey};
 use strongroom_keystore::KeyStores;
-use strongroom_secrets::Sealer;
-use strongroom_signer::{config::Config, follower::Pinned, identity::Identity, reading, unlocking};
+use strongroom_secrets::{Existing, Sealer, write_durably};
+use strongroom_signer::{
+    config::Config, follower::read_copy, identity::Identity, shares::ShareName, threshold::KeyShare,
+};
 
-use crate::Failure;
+use crate::{Failure, pinned_genesis};
 
 /// A signer's identity and log, opened by a command.
 pub(crate) struct OpenedSigner {
@@ -33,23 +35,32 @@ pub(crate) struct OpenedSigner {
 }
 
 impl OpenedSigner {
-    /// Unlocks the signer's keys, and verifies its copy of the log. `read_genesis` reads the genesis that the
-    /// operator pinned in the signer's folder.
-    pub(crate) fn open(
-        config: Config,
-        read_genesis: fn(&Path) -> Result<Digest, Failure>,
-    ) -> Result<Self, Failure> {
-        let genesis = read_genesis(&config.data)?;
+    /// Unlocks the signer's keys, and verifies its copy of the log.
+    pub(crate) fn open(config: Config) -> Result<Self, Failure> {
+        let genesis = pinned_genesis(&config.data)?;
         let stores = config.key_stores()?;
-        let (identity, sealer) = unlocking::unlock_now(&config, &stores)?;
-        let pinned = Pinned {
-            genesis,
-            signer: SignerId(identity.signer()),
-            identity_key: identity.identity_key(),
-            witness_key: identity.witness_key(),
-        };
-        let audited = reading::read(&config.data, &pinned)?;
+        let source = stores.source(&config.sealing)?;
+        let (identity, sealer) = Identity::open_under(&config.data, &source)?;
+        let audited = read_copy(&config.data, &identity.pinned(genesis))?;
         Ok(Self { config, identity, sealer, stores, audited })
+    }
+
+    fn id(&self) -> SignerId {
+        SignerId(self.identity.signer())
+    }
+
+    fn share_name(&self, active: &ActiveKey) -> ShareName {
+        ShareName { key: active.plan.key.0, signer: self.identity.signer(), epoch: active.epoch }
+    }
+
+    /// The share of the epoch in use, if this signer holds it according to the log.
+    fn held_share(&self, active: &ActiveKey) -> Result<Arc<dyn KeyShare>, Failure> {
+        let protocol = active.plan.protocol;
+        let share = self.share_name(active).load(&self.sealer, &self.config.data, protocol)?;
+        if active.index_of(self.id()) != Some(share.participant()) {
+            return Err("according to the log this signer doesn't hold that share".into());
+        }
+        Ok(share)
     }
 
     /// A key that signers have generated according to the log, even if it is in quarantine.
@@ -62,4 +73,14 @@ impl OpenedSigner {
 /// The machine's clock.
 pub(crate) fn now() -> Timestamp {
     SystemTime::now().into()
+}
+
+pub(crate) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
+    std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into())
+}
+
+/// Writes this signer's confirmation of a backup or a drill to a new file.
+fn write_confirmation(path: &Path, confirmation: &impl serde::Serialize) -> Result<(), Failure> {
+    let json = serde_json::to_string_pretty(confirmation)? + "\n";
+    Ok(write_durably(path, json.as_bytes(), Existing::Keep)?)
 }

@@ -4,7 +4,7 @@
 
 use std::{
     io::{IsTerminal, Write, stdout},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use bitcoin::base64::{Engine as _, prelude::BASE64_STANDARD};
@@ -13,16 +13,19 @@ use strongroom_chains::bitcoin::{
     Chain,
     multisig::{Descriptor, KeyExpression, PartlySigned, Shape},
 };
+use strongroom_chains::spend_proof;
 use strongroom_domain::{AddressPath, Branch, Network};
-use strongroom_secrets::{Existing, SecretText, read_new_passphrase, read_secret, write_durably};
-use strongroom_signer::offline::{OfflineKey, Review, TokenCosigner};
-use uuid::Uuid;
-
+use strongroom_secrets::{
+    Existing, Secret, SecretText, hd::Words, read_new_passphrase, read_secret, write_durably,
+};
+use strongroom_signer::{
+    cosigner::Cosigner,
+    offline::{Review, SpendProofStatement, open_key, store_key},
+};
 use zeroize::Zeroizing;
 
 use super::{
-    cosigner_key::{CosignerKey, KeyArguments, open_token},
-    proving::{Prove, prove},
+    read_file,
     typing::{SecondScreen, line},
 };
 use crate::Failure;
@@ -35,8 +38,6 @@ pub(crate) enum Command {
     Restore(File),
     /// Print an account's public key for a wallet's descriptor
     Xpub(Account),
-    /// Create or show a key in a PKCS#11 token, and print its id and public key
-    TokenKey(TokenKeyArguments),
     /// Show what a PSBT does. Sign it after you have agreed
     Sign(Sign),
     /// Show the cosigners of a new key. Sign a proof that your key works after you have agreed
@@ -72,42 +73,38 @@ pub(crate) struct Account {
 }
 
 #[derive(Args)]
-pub(crate) struct TokenKeyArguments {
-    /// The vendor's PKCS#11 library
+pub(crate) struct Prove {
+    #[command(flatten)]
+    key: File,
+    /// File with the statement from `strongroom key proof export`
     #[arg(long)]
-    module: PathBuf,
-    /// The token's label
-    #[arg(long)]
-    token: String,
-    /// File with the user PIN, mode 0600
-    #[arg(long)]
-    pin_file: PathBuf,
-    /// The key's id. Without it, a key is created
-    #[arg(long)]
-    key: Option<Uuid>,
+    statement: PathBuf,
 }
 
-fn token_key(arguments: &TokenKeyArguments) -> Result<(), Failure> {
-    let token = open_token(&arguments.module, &arguments.token, &arguments.pin_file)?;
-    let key = match arguments.key {
-        Some(id) => TokenCosigner::open(token, id)?,
-        None => TokenCosigner::create(token)?,
-    };
-    writeln!(stdout(), "{} {}", key.id(), key.expression()?)?;
-    Ok(())
+/// The options that name a wallet.
+#[derive(Args)]
+struct WalletFile {
+    /// The wallet's network, for example `litecoin`
+    #[arg(long)]
+    network: Network,
+    /// File with the wallet's descriptor and checksum. Use your own copy, not one that came with
+    /// a PSBT
+    #[arg(long)]
+    descriptor: PathBuf,
+}
+
+impl WalletFile {
+    fn read(&self) -> Result<Descriptor, Failure> {
+        Ok(Descriptor::import(&String::from_utf8(read_file(&self.descriptor)?)?)?)
+    }
 }
 
 #[derive(Args)]
 pub(crate) struct Sign {
     #[command(flatten)]
-    key: KeyArguments,
-    /// The wallet's network, for example `litecoin`
-    #[arg(long)]
-    network: Network,
-    /// File with the wallet's descriptor and checksum. Use your own copy, not one that came with
-    /// the PSBT
-    #[arg(long)]
-    descriptor: PathBuf,
+    key: File,
+    #[command(flatten)]
+    wallet: WalletFile,
     /// The PSBT, in binary or base64
     #[arg(long)]
     psbt: PathBuf,
@@ -146,12 +143,8 @@ enum ShapeArgument {
 
 #[derive(Args)]
 pub(crate) struct Address {
-    /// The wallet's network
-    #[arg(long)]
-    network: Network,
-    /// File with the wallet's descriptor and checksum
-    #[arg(long)]
-    descriptor: PathBuf,
+    #[command(flatten)]
+    wallet: WalletFile,
     /// The address's number, from 0
     #[arg(long)]
     index: u32,
@@ -162,12 +155,8 @@ pub(crate) struct Address {
 
 #[derive(Args)]
 pub(crate) struct Combine {
-    /// The wallet's network
-    #[arg(long)]
-    network: Network,
-    /// File with the wallet's descriptor and checksum
-    #[arg(long)]
-    descriptor: PathBuf,
+    #[command(flatten)]
+    wallet: WalletFile,
     /// A signed PSBT. Repeat it for each
     #[arg(long = "psbt", required = true)]
     psbts: Vec<PathBuf>,
@@ -182,7 +171,7 @@ pub(crate) fn offline(command: &Command) -> Result<(), Failure> {
             writeln!(stdout(), "{}", key.expression(&account.path)?)?;
             Ok(())
         }
-        Command::TokenKey(arguments) => token_key(arguments),
+
         Command::Sign(arguments) => sign(arguments),
         Command::Prove(arguments) => prove(arguments),
         Command::Descriptor(wallet) => descriptor(wallet),
@@ -211,29 +200,23 @@ fn descriptor(wallet: &Wallet) -> Result<(), Failure> {
 }
 
 fn address(arguments: &Address) -> Result<(), Failure> {
-    let chain = Chain::of(arguments.network)?;
+    let chain = Chain::of(arguments.wallet.network)?;
     let branch = if arguments.change { Branch::Change } else { Branch::Deposit };
     let path = AddressPath { branch, index: arguments.index };
-    let address = read_descriptor(&arguments.descriptor)?.address(chain, path);
+    let address = arguments.wallet.read()?.address(chain, path);
     let address = address.ok_or("the number must be below 2147483648")?;
     writeln!(stdout(), "{address}")?;
     Ok(())
 }
 
 fn combine(arguments: &Combine) -> Result<(), Failure> {
-    let chain = Chain::of(arguments.network)?;
-    let wallet = read_descriptor(&arguments.descriptor)?;
+    let chain = Chain::of(arguments.wallet.network)?;
+    let wallet = arguments.wallet.read()?;
     let psbts = arguments.psbts.iter().map(|path| decode_psbt(read_file(path)?));
     let psbts = psbts.collect::<Result<Vec<_>, _>>()?;
     // Only one of them must contain the transaction's inputs. Others may have only signatures.
-    let mut offered = Err("add --psbt".into());
-    for psbt in &psbts {
-        offered = PartlySigned::read(chain, &wallet, psbt).map_err(Failure::from);
-        if offered.is_ok() {
-            break;
-        }
-    }
-    let unsigned = offered?.unsigned;
+    let readings = psbts.iter().map(|psbt| PartlySigned::read(chain, &wallet, psbt));
+    let unsigned = readings.reduce(Result::or).ok_or("add --psbt")??.unsigned;
     let mut signatures = Vec::new();
     for psbt in &psbts {
         signatures.extend(unsigned.partials(psbt)?);
@@ -243,12 +226,8 @@ fn combine(arguments: &Combine) -> Result<(), Failure> {
     Ok(())
 }
 
-fn read_descriptor(path: &Path) -> Result<Descriptor, Failure> {
-    Ok(Descriptor::import(&String::from_utf8(read_file(path)?)?)?)
-}
-
-fn open(file: &File) -> Result<OfflineKey, Failure> {
-    Ok(OfflineKey::open(&file.data, &read_secret(&file.passphrase_file)?)?)
+fn open(file: &File) -> Result<Cosigner, Failure> {
+    open_key(&file.data, &read_secret(&file.passphrase_file)?)
 }
 
 fn new(file: &File) -> Result<(), Failure> {
@@ -257,16 +236,18 @@ fn new(file: &File) -> Result<(), Failure> {
         return Err("the words are only shown on a terminal, not in a file or pipe".into());
     }
     let passphrase = read_new_passphrase(&file.passphrase_file)?;
-    let (key, words) = OfflineKey::create(&file.data, &passphrase)?;
+    // 32 bytes are 24 words.
+    let words = Words::of(&Secret::random(32))?;
+    let key = store_key(&file.data, &passphrase, &words)?;
     let screen = SecondScreen::open()?;
     writeln!(out, "Write these words on paper in this order. They are not shown again.\n")?;
-    for (number, word) in (1..).zip(words.expose().split(' ')) {
+    for (number, word) in (1..).zip(words.to_text().expose().split(' ')) {
         writeln!(out, "{number:>3}  {word}")?;
     }
     writeln!(out, "\nPress Enter after you have written them down.")?;
     drop(line()?);
     drop(screen);
-    writeln!(out, "fingerprint {}", key.fingerprint())?;
+    writeln!(out, "fingerprint {}", key.fingerprint()?)?;
     Ok(())
 }
 
@@ -276,16 +257,16 @@ fn restore(file: &File) -> Result<(), Failure> {
     writeln!(stdout(), "Type the words in order on one line, with spaces between them.")?;
     let words = SecretText::new(read_answer()?.to_string());
     drop(screen);
-    let key = OfflineKey::restore(&file.data, &passphrase, &words)?;
-    writeln!(stdout(), "fingerprint {}", key.fingerprint())?;
+    let key = store_key(&file.data, &passphrase, &Words::parse(&words)?)?;
+    writeln!(stdout(), "fingerprint {}", key.fingerprint()?)?;
     Ok(())
 }
 
 fn sign(arguments: &Sign) -> Result<(), Failure> {
-    let key = CosignerKey::open(&arguments.key)?;
-    let descriptor = read_descriptor(&arguments.descriptor)?;
-    let place = key.place(&descriptor)?;
-    let chain = Chain::of(arguments.network)?;
+    let key = open(&arguments.key)?;
+    let descriptor = arguments.wallet.read()?;
+    let (place, _) = key.place(&descriptor)?;
+    let chain = Chain::of(arguments.wallet.network)?;
     let psbt = decode_psbt(read_file(&arguments.psbt)?)?;
     let offered = PartlySigned::read(chain, &descriptor, &psbt)?;
     let review = Review::of(&offered.unsigned)?;
@@ -309,13 +290,37 @@ fn sign(arguments: &Sign) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Reads a line that a person types.
-pub(super) fn read_answer() -> Result<Zeroizing<String>, Failure> {
-    line()?.ok_or_else(|| "nothing was typed".into())
+/// Prints the cosigner's number and signature as JSON, for `strongroom key proof import`.
+fn prove(arguments: &Prove) -> Result<(), Failure> {
+    let proving: SpendProofStatement =
+        String::from_utf8(read_file(&arguments.statement)?)?.parse()?;
+    let key = open(&arguments.key)?;
+    let (place, _) = key.place(&proving.descriptor)?;
+    let mut out = std::io::stderr();
+    writeln!(out, "Key {} is for wallets that need", proving.key)?;
+    let needed = proving.descriptor.threshold();
+    let keys = proving.descriptor.keys();
+    writeln!(out, "{needed} of these {} cosigners:", keys.len())?;
+    for (index, cosigner) in keys.iter().enumerate() {
+        let suffix = if index == place { "  (yours)" } else { "" };
+        writeln!(out, "{:>3}  {cosigner}{suffix}", index.saturating_add(1))?;
+    }
+    writeln!(out, "Signing this statement moves no funds. Type `prove` to sign it:")?;
+    if read_answer()?.trim() != "prove" {
+        return Err("nothing was signed: you didn't type `prove`".into());
+    }
+    let digest = spend_proof::digest(&proving.statement);
+    let signature = key.prove(&proving.descriptor, proving.epoch, digest)?;
+    let proof = serde_json::json!({
+        "place": place.saturating_add(1), "signature": hex::encode(signature),
+    });
+    writeln!(stdout(), "{proof}")?;
+    Ok(())
 }
 
-pub(super) fn read_file(path: &Path) -> Result<Vec<u8>, Failure> {
-    std::fs::read(path).map_err(|error| format!("{}: {error}", path.display()).into())
+/// Reads a line that a person types.
+fn read_answer() -> Result<Zeroizing<String>, Failure> {
+    line()?.ok_or_else(|| "nothing was typed".into())
 }
 
 /// Reads a PSBT, which is binary (BIP 174), but which people also write in base64.

@@ -7,23 +7,20 @@
 
 use std::{
     io::{Write, stdout},
-    path::{Path, PathBuf},
+    path::PathBuf,
 };
 
 use clap::Args;
 use strongroom_domain::{
-    Bytes, Digest, KeyId, SignerId,
+    Bytes, KeyId,
     key::{ActiveKey, BackedUp, RecoveryDrilled},
     statement,
 };
-use strongroom_secrets::{Existing, write_durably};
 use strongroom_signer::{
-    backup::{HeldShare, RestoredShare, rebuild},
-    consumption::Consumptions,
-    shares::ShareName,
+    backup::rebuild, consumption::Consumptions, shares::ShareError, threshold,
 };
 
-use super::{OpenedSigner, backup::held_share, files::SignerConfigFile, now, typing};
+use super::{OpenedSigner, files::SignerConfigFile, now, typing, write_confirmation};
 use crate::Failure;
 
 #[derive(Args)]
@@ -45,23 +42,21 @@ pub(crate) struct DrillArguments {
     /// The output file with the signer's confirmation. It is public, and belongs to `POST
     /// /api/v1/keys/{key}/drills`
     #[arg(long)]
-    word: PathBuf,
+    confirmation: PathBuf,
 }
 
 /// Restores the scalar of a share of the epoch in use. A quorum must have approved a change in
 /// which this signer joins without helpers. That change then creates new shares.
-pub(crate) fn restore(
-    arguments: &RestoreArguments,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<(), Failure> {
-    let opened = OpenedSigner::open(arguments.file.read_as_owner()?, pinned_genesis)?;
+pub(crate) fn restore(arguments: &RestoreArguments) -> Result<(), Failure> {
+    let opened = OpenedSigner::open(arguments.file.read_as_owner()?)?;
     // Locks the journal, so the signer can't be running.
     let _journal = Consumptions::open(&opened.config.data.join("journal"))?;
     let active = opened.active(arguments.key)?;
     let (backup, holder) = approved_backup(&opened, active)?;
-    let name =
-        ShareName { key: arguments.key.0, signer: opened.identity.signer(), epoch: active.epoch };
-    if has_share(&opened, active, name) {
+    let name = opened.share_name(active);
+    let protocol = active.plan.protocol;
+    // The share was restored before, or never lost.
+    if name.load_scalar(&opened.sealer, &opened.config.data, protocol).is_ok() {
         writeln!(stdout(), "this signer already has that share")?;
         return Ok(());
     }
@@ -71,12 +66,12 @@ pub(crate) fn restore(
         let reason = format!("{path} exists but can't be opened: move it away, and restore again");
         return Err(reason.into());
     }
-    let protocol = active.plan.protocol;
     let pieces = typing::pieces(protocol, backup)?;
     let scalar = rebuild(protocol, &backup.commitment, &pieces)?;
     // The scalar is checked before it is stored, because from then on this signer counts as having it.
-    let restored = RestoredShare::new(protocol, active.public_package.as_slice(), holder, scalar)?;
-    restored.store(&opened.sealer, &opened.config.data, name)?;
+    let implementation = threshold::protocol(protocol).ok_or(ShareError::Unsupported(protocol))?;
+    implementation.check_signing_share(active.public_package.as_slice(), holder, &scalar)?;
+    name.store_restored(&opened.sealer, &opened.config.data, &scalar)?;
     writeln!(
         stdout(),
         "restored share {holder} of key {}, epoch {}. Start the signer: the approved change then \
@@ -87,20 +82,12 @@ pub(crate) fn restore(
     Ok(())
 }
 
-/// Whether the share was restored, or never lost.
-fn has_share(opened: &OpenedSigner, active: &ActiveKey, name: ShareName) -> bool {
-    let sealer = &opened.sealer;
-    let directory = opened.config.data.as_path();
-    HeldShare::open(sealer, directory, name, active.plan.protocol).is_ok()
-        || RestoredShare::exists(sealer, directory, name)
-}
-
 /// The backup that a quorum decided to restore, and this signer's number as a holder.
 fn approved_backup<'a>(
     opened: &OpenedSigner,
     active: &'a ActiveKey,
 ) -> Result<(&'a BackedUp, u16), Failure> {
-    let me = SignerId(opened.identity.signer());
+    let me = opened.id();
     let change = active.change.as_ref().filter(|change| change.approved);
     let joining = change
         .filter(|change| change.request.helpers.is_empty())
@@ -120,21 +107,18 @@ fn approved_backup<'a>(
 }
 
 /// Works while the signer runs. Stores nothing but the signer's confirmation.
-pub(crate) fn drill(
-    arguments: &DrillArguments,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<(), Failure> {
+pub(crate) fn drill(arguments: &DrillArguments) -> Result<(), Failure> {
     // Root stays root, because the output goes to a folder that the signer's user may not write to.
-    let opened = OpenedSigner::open(arguments.file.read()?, pinned_genesis)?;
+    let opened = OpenedSigner::open(arguments.file.read()?)?;
     let active = opened.active(arguments.key)?;
-    let me = SignerId(opened.identity.signer());
+    let me = opened.id();
     let backup = active.backups.get(&me).filter(|backup| backup.epoch == active.epoch);
     let backup =
         backup.ok_or("the log contains no backup of this signer's share of the current epoch")?;
-    let share = held_share(&opened, arguments.key, active)?;
+    let share = opened.held_share(active)?;
     let pieces = typing::pieces(active.plan.protocol, backup)?;
     let scalar = rebuild(active.plan.protocol, &backup.commitment, &pieces)?;
-    if scalar != *share.scalar() {
+    if scalar != share.signing_share() {
         return Err(
             "the pieces match their backup, but not this signer's share: create a new backup"
                 .into(),
@@ -150,11 +134,9 @@ pub(crate) fn drill(
     };
     let log = opened.audited.state().charter.in_force()?.log;
     let text = statement::drill(log, arguments.key, &drill);
-    drill.signature = Bytes(opened.identity.sign_statement(text.as_bytes()).to_vec());
-    let mut json = serde_json::to_vec_pretty(&drill)?;
-    json.push(b'\n');
-    write_durably(&arguments.word, &json, Existing::Keep)?;
-    let path = arguments.word.display();
+    drill.signature = opened.identity.sign_text(&text);
+    write_confirmation(&arguments.confirmation, &drill)?;
+    let path = arguments.confirmation.display();
     writeln!(stdout(), "the pieces restore the share. The signer's confirmation is in {path}")?;
     Ok(())
 }

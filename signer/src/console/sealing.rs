@@ -1,16 +1,27 @@
-//! `strongroom-signer reseal` and `wrapping-key`: manage the key that encrypts the signer's files.
+//! `strongroom-signer reseal` and `wrapping-key`: manage the key that encrypts the signer's files. A signer
+//! that starts waits for this key here.
 
 use std::{
     io::{Write, stdout},
     path::PathBuf,
+    thread,
+    time::Duration,
 };
 
 use clap::Args;
-use strongroom_keystore::Sealing;
-use strongroom_signer::{config::Config, resealing};
+use strongroom_keystore::{KeyStores, Sealing};
+use strongroom_secrets::{Reseal, Sealer};
+use strongroom_signer::{
+    config::Config,
+    consumption::Consumptions,
+    identity::{Identity, IdentityError},
+};
 
 use super::files::SignerConfigFile;
 use crate::Failure;
+
+/// The pause between attempts while the key is unavailable.
+const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
 #[derive(Args)]
 pub(crate) struct ResealArguments {
@@ -21,24 +32,50 @@ pub(crate) struct ResealArguments {
     to: PathBuf,
 }
 
+/// After a crash, each file opens with one of the two keys, and the same command continues.
 pub(crate) fn reseal(arguments: &ResealArguments) -> Result<(), Failure> {
     let to = Config::read(&arguments.to)?;
     let from = arguments.file.read_as_owner()?;
     to.sealing.check_new()?;
-    let files = resealing::reseal(&from, &to)?;
+    check_one_step(&from, &to)
+        .map_err(|difference| format!("the two configurations {difference}"))?;
+    // Locks the journal until the end, so that no signer can write files with the old key.
+    let _lock = Consumptions::open(&from.data.join("journal"))?;
+    let token = from.token.as_ref().or(to.token.as_ref());
+    let vault = from.vault.as_ref().or(to.vault.as_ref());
+    let stores = KeyStores::open(&from.data, token, vault)?;
+    let old_key = stores.source(&from.sealing)?;
+    let new_key = stores.source(&to.sealing)?;
+    let files = Reseal::begin(&from.data, &old_key, &new_key)?.finish()?;
     let to = arguments.to.display();
     writeln!(stdout(), "encrypted {files} files with the new key. Start the signer with {to} now")?;
     Ok(())
 }
 
-#[derive(Args)]
-pub(crate) struct WrappingKeyArguments {
-    #[command(flatten)]
-    file: SignerConfigFile,
+/// Checks that one process can use both configurations.
+fn check_one_step(from: &Config, to: &Config) -> Result<(), String> {
+    if from.data != to.data {
+        return Err(format!(
+            "have different data folders: {} and {}",
+            from.data.display(),
+            to.data.display()
+        ));
+    }
+    if let (Some(old), Some(new)) = (&from.token, &to.token)
+        && (old.module != new.module || old.label != new.label)
+    {
+        return Err("name two tokens: change to a passphrase first, then to the other token".into());
+    }
+    if let (Some(old), Some(new)) = (&from.vault, &to.vault)
+        && old.address != new.address
+    {
+        return Err("name two Vaults: change to a passphrase first, then to the other Vault".into());
+    }
+    Ok(())
 }
 
-pub(crate) fn create_wrapping_key(arguments: &WrappingKeyArguments) -> Result<(), Failure> {
-    let config = arguments.file.read_as_owner()?;
+pub(crate) fn create_wrapping_key(file: &SignerConfigFile) -> Result<(), Failure> {
+    let config = file.read_as_owner()?;
     let Sealing::Token(label) = &config.sealing else {
         return Err("signer.toml has no token_key in [sealing]".into());
     };
@@ -48,4 +85,22 @@ pub(crate) fn create_wrapping_key(arguments: &WrappingKeyArguments) -> Result<()
     let created = token.run(move |token| token.create_wrapping_key(&name))?;
     writeln!(stdout(), "created the AES-256 key \"{label}\" with the id {}", created.id)?;
     Ok(())
+}
+
+/// Opens the identity, and the sealer for the signer's other files. Waits while the key is
+/// unavailable, so that nobody must restart the signer after Vault was sealed.
+pub(crate) fn unlock(config: &Config, stores: &KeyStores) -> Result<(Identity, Sealer), Failure> {
+    let source = stores.source(&config.sealing)?;
+    let mut reported = String::new();
+    loop {
+        let problem = match Identity::open_under(&config.data, &source) {
+            Err(IdentityError::Seal(error)) if error.is_unavailable() => error.to_string(),
+            opened => return Ok(opened?),
+        };
+        if problem != reported {
+            tracing::warn!("waiting for the key that encrypts this signer's files: {problem}");
+            reported = problem;
+        }
+        thread::sleep(RETRY_INTERVAL);
+    }
 }

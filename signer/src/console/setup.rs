@@ -8,10 +8,9 @@ use std::{
 };
 
 use clap::Args;
-use rand::{RngCore, rngs::OsRng};
 use serde_json::json;
 use strongroom_domain::charter::{LogPin, TlsPublicKey};
-use strongroom_secrets::{Existing, make_private_folder, write_durably};
+use strongroom_secrets::{Existing, Secret, make_private_folder, write_durably};
 use strongroom_signer::{
     identity::{ENROLMENT_FILE, Identity, check_name},
     journal::Journal,
@@ -129,9 +128,7 @@ fn write_configuration(path: &Path, port: u16) -> Result<(), Failure> {
     make_private_folder(&data)?;
     let passphrase_file = path.with_file_name("signer.passphrase");
     if !passphrase_file.exists() {
-        let mut random = Zeroizing::new([0_u8; 32]);
-        OsRng.fill_bytes(random.as_mut_slice());
-        let passphrase = Zeroizing::new(hex::encode(random.as_slice()));
+        let passphrase = Zeroizing::new(hex::encode(Secret::random(32).expose()));
         write_durably(&passphrase_file, passphrase.as_bytes(), Existing::Keep)?;
     }
     give_to_owner_of(&data, &passphrase_file)?;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use clap::Args;
-use strongroom_domain::{Digest, PersonId, Timestamp, policy::Label, signer::Visited};
+use strongroom_domain::{PersonId, Timestamp, policy::Label, signer::Visited};
 use strongroom_keystore::{KeyStores, TokenConfig};
 use strongroom_secrets::{Hidden, Secret, hd::check_words, terminal_size};
 use strongroom_signer::{
@@ -31,7 +31,7 @@ use strongroom_signer_connection::{
 };
 
 use super::{now, typing};
-use crate::Failure;
+use crate::{Failure, pinned_genesis};
 
 #[derive(Args)]
 pub(crate) struct Arguments {
@@ -162,10 +162,7 @@ fn choose_custodian(
     Ok(Custodian { id, passphrase: ask_passphrase(screen, "Your passphrase:")? })
 }
 
-pub(crate) fn visit(
-    arguments: &Arguments,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<(), Failure> {
+pub(crate) fn visit(arguments: &Arguments) -> Result<(), Failure> {
     require_no_network()?;
     let mut input = stdin().lock();
     let mut out = stdout();
@@ -174,7 +171,7 @@ pub(crate) fn visit(
     let (first, second) = choose_two_custodians(&arguments.data, screen)?;
     let passphrase = unlock(&arguments.data, &first, &second)?;
     let seal = Label::try_from(screen.ask("Number on the seed bag:")?.to_string())?;
-    let signer = open_signer(arguments, &passphrase, pinned_genesis)?;
+    let signer = open_signer(arguments, &passphrase)?;
     let medium: Box<dyn BufRead> = match &arguments.medium {
         Some(path) => Box::new(BufReader::new(File::open(medium_file(path))?)),
         None => Box::new(Cursor::new(scan_codes(screen)?)),
@@ -218,11 +215,7 @@ fn confirm_time(screen: &mut Screen<'_>) -> Result<(), Failure> {
     }
 }
 
-fn open_signer(
-    arguments: &Arguments,
-    passphrase: &Secret,
-    pinned_genesis: fn(&Path) -> Result<Digest, Failure>,
-) -> Result<Signer, Failure> {
+fn open_signer(arguments: &Arguments, passphrase: &Secret) -> Result<Signer, Failure> {
     let data = &arguments.data;
     let genesis = pinned_genesis(data)?;
     let (identity, sealer) = Identity::open(data, passphrase)?;

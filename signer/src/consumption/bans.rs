@@ -25,11 +25,6 @@ impl Consumptions {
         self.journal.append_durable(&[Record::Banned(banned)])
     }
 
-    /// Fails if the journal can't be written any more. Then nothing may be signed.
-    pub fn require_running(&self) -> Result<(), JournalError> {
-        self.journal.running()
-    }
-
     /// Fails if one of the holders is banned for these shares.
     pub fn require_unbanned<'a>(
         &self,

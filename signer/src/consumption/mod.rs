@@ -45,7 +45,6 @@ pub enum Record {
     /// after it are given up. Consumed attempts and abstentions stay.
     Resumed(LogResumed),
     /// When an entry that starts a waiting time arrived.
-    #[serde(rename = "sighted")]
     Arrived(Arrival),
     /// A holder cheated. This signer doesn't use these shares with it any more.
     Banned(Banned),
@@ -263,19 +262,19 @@ impl Consumptions {
     /// Notes that entries were read at this time, and the last one whose arrival matters. The journal
     /// records it with the next head.
     pub fn read(&self, at: Timestamp, newest: u64) {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = self.reading();
         reading.at = Some(at);
         reading.newest = newest;
     }
 
     /// Keeps the server's signature for the last verified entry. The journal records it with the next head.
     pub fn keep_signed_head(&self, signed_head: SignedHead) {
-        self.reading.lock().unwrap_or_else(PoisonError::into_inner).signed_head = Some(signed_head);
+        self.reading().signed_head = Some(signed_head);
     }
 
     /// The server's newest signature for a verified entry.
     pub fn signed_head(&self) -> Option<SignedHead> {
-        self.reading.lock().unwrap_or_else(PoisonError::into_inner).signed_head.clone()
+        self.reading().signed_head.clone()
     }
 
     /// Records that witnesses had cosigned these entries by then. If it is lost in a crash, waiting
@@ -288,7 +287,7 @@ impl Consumptions {
     /// With `is_last` the signer is being
     /// closed, so its last entries get a mark at once.
     fn head_records(&self, head: Head, is_last: bool) -> Vec<Record> {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = self.reading();
         let mark =
             reading.at.map(|read_at| Mark { position: head.position.get(), arrived_by: read_at });
         let is_due = |mark: &Mark| {
@@ -476,6 +475,10 @@ impl Consumptions {
         let mut remembered = self.lock();
         remembered.by_transfer.retain(|transfer, _| alive(*transfer));
         remembered.abstained.retain(|transfer| alive(*transfer));
+    }
+
+    fn reading(&self) -> MutexGuard<'_, Reading> {
+        self.reading.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn lock(&self) -> MutexGuard<'_, Remembered> {

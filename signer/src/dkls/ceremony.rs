@@ -40,9 +40,9 @@ use zeroize::{Zeroize, Zeroizing};
 use super::{
     DklsShare,
     abort::{cheater, explain},
-    change::{Repair, StartingShare},
+    change::StartingShare,
     openings::{commitments, openings},
-    public::{Place, index, parameters},
+    public::{index, parameters},
     wire::{
         ChainCodeOpening, Commitments, Contribution, JoinerData, Openings, Round1Message,
         Round3Message, SeedCommitment, decode, encode, encode_secret,
@@ -56,9 +56,7 @@ use crate::threshold::{
 const DOMAIN: &[u8] = b"strongroom/dkls23-ceremony/v1\0";
 
 pub(super) struct DklsCeremony {
-    id: [u8; 32],
-    /// This holder's number, the threshold, and the number of holders.
-    place: Place,
+    plan: CeremonyPlan,
     starting_share: StartingShare,
     /// This holder's last broadcast, which the server must return unchanged.
     sent: Vec<u8>,
@@ -133,49 +131,35 @@ impl DklsCeremony {
         input: &CeremonyInput<'_>,
         plan: &CeremonyPlan,
     ) -> Result<(Box<dyn Round>, Output), RoundError> {
-        let place = Place::of(plan)?;
-        let (starting_share, repair) = StartingShare::of(input, plan)?;
+        let starting_share = StartingShare::of(input, plan)?;
         let fragments = Zeroizing::new(match &starting_share {
-            StartingShare::New => dkg::phase1::<Secp256k1>(&session_data(place, Vec::new())?),
+            StartingShare::New => dkg::phase1::<Secp256k1>(&session_data(plan, Vec::new())?),
             StartingShare::Holder { party, .. }
             | StartingShare::Restored { party, .. }
             | StartingShare::Joining { party, .. } => party.refresh_complete_phase1(),
         });
-        let (round, output) =
-            Self::round1(plan.id, place, starting_share, &fragments, repair.as_ref())?;
-        Ok((Box::new(round), output))
-    }
 
-    fn round1(
-        id: [u8; 32],
-        place: Place,
-        starting_share: StartingShare,
-        fragments: &[Scalar],
-        repair: Option<&Repair>,
-    ) -> Result<(Self, Output), RoundError> {
         let fragment_of = |holder: u16| {
             let from_zero = usize::from(holder).saturating_sub(1);
             let missing = || RoundError::Damaged("the polynomial has no such point".to_owned());
             fragments.get(from_zero).copied().ok_or_else(missing)
         };
         let mut private_messages = ByParticipant::new();
-        for receiver in place.others() {
-            let joiner_data =
-                repair.map(|repair| repair.data_for(&starting_share, receiver)).transpose()?;
-            let joiner_data = joiner_data.unwrap_or(JoinerData::Nothing);
+        for receiver in plan.others() {
+            let joiner_data = starting_share.data_for(plan, receiver)?;
             let message = Round1Message { fragment: fragment_of(receiver)?, joiner_data };
             private_messages.insert(receiver, encode_secret(&message)?);
         }
         let mut contribution: Contribution = [0; 32];
         OsRng.fill_bytes(&mut contribution);
         let broadcast = contribution.to_vec();
-        let stage = Stage::Offered(Zeroizing::new(fragment_of(place.holder)?));
-        let round = Self { id, place, starting_share, sent: broadcast.clone(), stage };
-        Ok((round, Output { broadcast, private_messages }))
+        let stage = Stage::Offered(Zeroizing::new(fragment_of(plan.own_id)?));
+        let round = Self { plan: plan.clone(), starting_share, sent: broadcast.clone(), stage };
+        Ok((Box::new(round), Output { broadcast, private_messages }))
     }
 
     fn me(&self) -> u16 {
-        self.place.holder
+        self.plan.own_id
     }
 
     fn explain(&self, abort: &Abort) -> RoundError {
@@ -195,11 +179,10 @@ impl DklsCeremony {
 
     /// The session's id. All holders contribute to it, so nobody can choose it.
     fn session(&self, received: &Received<'_>) -> Result<Vec<u8>, RoundError> {
-        let Place { threshold, holders, .. } = self.place;
         let mut hash = Sha256::new_with_prefix(DOMAIN);
-        hash.update(self.id);
-        hash.update(threshold.to_be_bytes());
-        hash.update(holders.to_be_bytes());
+        hash.update(self.plan.id);
+        hash.update(self.plan.threshold.to_be_bytes());
+        hash.update(self.plan.count().to_be_bytes());
         for (sender, bytes) in received.broadcasts {
             let contribution: Contribution =
                 bytes.as_slice().try_into().map_err(|_| RoundError::Malformed(*sender))?;
@@ -234,7 +217,7 @@ impl DklsCeremony {
         // Only a new key needs a chain code. A change of shares keeps the old one.
         let (fragment_sum, proof, seeds, seed_commitments, chain) = match &self.starting_share {
             StartingShare::New => {
-                let data = session_data(self.place, session.clone())?;
+                let data = session_data(&self.plan, session.clone())?;
                 let (fragment_sum, proof, seeds, seed_commitments, keep, broadcasts) =
                     dkg::phase2::<Secp256k1>(&data, &fragments);
                 (
@@ -286,7 +269,7 @@ impl DklsCeremony {
         let (seeds, seed_openings, multiplications, set_ups, chain) =
             match (&self.starting_share, &kept.chain) {
                 (StartingShare::New, Some(chain)) => {
-                    let data = session_data(self.place, kept.session.clone())?;
+                    let data = session_data(&self.plan, kept.session.clone())?;
                     let (seeds, seed_openings, multiplications, set_ups, broadcasts) =
                         dkg::phase3::<Secp256k1>(&data, &kept.seeds, chain);
                     let opening = ChainCodeOpening {
@@ -345,7 +328,7 @@ impl DklsCeremony {
             messages.iter().map(|message| message.multiplication.clone()).collect();
         let new_share = match &self.starting_share {
             StartingShare::New => {
-                session_data(self.place, kept.session.clone()).and_then(|data| {
+                session_data(&self.plan, kept.session.clone()).and_then(|data| {
                     dkg::phase4::<Secp256k1>(
                         &data,
                         &kept.fragment_sum,
@@ -414,7 +397,8 @@ impl DklsCeremony {
 
 impl Round for DklsCeremony {
     fn expected_senders(&self) -> ExpectedSenders {
-        ExpectedSenders { broadcasts: self.place.all(), private_messages: self.place.others() }
+        let broadcasts = self.plan.participants.clone();
+        ExpectedSenders { broadcasts, private_messages: self.plan.others() }
     }
 
     fn finish(mut self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
@@ -453,10 +437,10 @@ fn receiver(parties: &PartiesMessage) -> u16 {
     parties.receiver.as_u8().into()
 }
 
-fn session_data(place: Place, session_id: Vec<u8>) -> Result<SessionData, RoundError> {
+fn session_data(plan: &CeremonyPlan, session_id: Vec<u8>) -> Result<SessionData, RoundError> {
     Ok(SessionData {
-        parameters: parameters(place.threshold, place.holders)?,
-        party_index: index(place.holder)?,
+        parameters: parameters(plan.threshold, plan.count())?,
+        party_index: index(plan.own_id)?,
         session_id,
     })
 }

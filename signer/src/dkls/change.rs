@@ -17,7 +17,7 @@ use strongroom_secrets::Secret;
 use super::{
     DklsPublic, DklsShare,
     abort::explain_repair,
-    public::{Place, index, parameters},
+    public::{index, parameters},
     share::restored_scalar,
     wire::{Common, JoinerData},
 };
@@ -35,53 +35,38 @@ pub(super) enum StartingShare {
     Joining { party: Box<Party>, public: DklsPublic, helpers: BTreeSet<u16> },
 }
 
-/// What the participant that joins gets from the others: terms of its share from the helpers, or,
-/// if its scalar was restored from a backup, the data that all holders have.
-pub(super) struct Repair {
-    joiner: u16,
-    helpers: BTreeSet<u16>,
-    /// The ceremony's id. The terms only add up if all helpers use the same one.
-    id: Vec<u8>,
-}
-
 impl StartingShare {
     /// Checks the plan against this holder's input.
-    pub(super) fn of(
-        input: &CeremonyInput<'_>,
-        plan: &CeremonyPlan,
-    ) -> Result<(Self, Option<Repair>), RoundError> {
-        let place = Place::of(plan)?;
-        let CeremonyPlan { id, joining, helpers, .. } = plan;
-        let repair =
-            joining.map(|joiner| Repair { joiner, helpers: helpers.clone(), id: id.to_vec() });
-        if let Some(repair) = &repair {
-            repair.check(place)?;
-        }
-        let is_joiner = *joining == Some(place.holder);
+    pub(super) fn of(input: &CeremonyInput<'_>, plan: &CeremonyPlan) -> Result<Self, RoundError> {
+        // The library needs holders that are numbered without gaps.
+        plan.check_without_gaps()?;
+        check_repair(plan)?;
+        let helpers = &plan.helpers;
+        let is_joiner = plan.joining == Some(plan.own_id);
         match input {
             CeremonyInput::Share(bytes) if !is_joiner => {
                 let share = DklsShare::from_bytes(bytes)?;
-                if share.holder() != place.holder {
+                if share.holder() != plan.own_id {
                     return Err(RoundError::Invalid("the share belongs to another participant"));
                 }
-                let public = resized(share.public(), place)?;
+                let public = resized(share.public(), plan)?;
                 let mut party = share.party().clone();
-                party.parameters = parameters(place.threshold, place.holders)?;
-                Ok((Self::Holder { party: Box::new(party), public }, repair))
+                party.parameters = parameters(plan.threshold, plan.count())?;
+                Ok(Self::Holder { party: Box::new(party), public })
             }
             CeremonyInput::Restored { public_key_package, signing_share }
                 if is_joiner && helpers.is_empty() =>
             {
-                let public = resized(&DklsPublic::from_bytes(public_key_package)?, place)?;
-                let party = Box::new(party_with_scalar(&public, place, signing_share)?);
-                Ok((Self::Restored { party, public }, None))
+                let public = resized(&DklsPublic::from_bytes(public_key_package)?, plan)?;
+                let party = Box::new(party_with_scalar(&public, plan, signing_share)?);
+                Ok(Self::Restored { party, public })
             }
             CeremonyInput::Joining { public_key_package } if is_joiner && !helpers.is_empty() => {
-                let public = resized(&DklsPublic::from_bytes(public_key_package)?, place)?;
-                let party = Box::new(party_without_share(&public, place)?);
-                Ok((Self::Joining { party, public, helpers: helpers.clone() }, repair))
+                let public = resized(&DklsPublic::from_bytes(public_key_package)?, plan)?;
+                let party = Box::new(party_without_share(&public, plan)?);
+                Ok(Self::Joining { party, public, helpers: helpers.clone() })
             }
-            CeremonyInput::NewKey => Ok((Self::New, None)),
+            CeremonyInput::NewKey => Ok(Self::New),
             CeremonyInput::Share(_) => {
                 Err(RoundError::Invalid("the joining participant has a share"))
             }
@@ -92,6 +77,31 @@ impl StartingShare {
                 Err(RoundError::Invalid("a participant that stays needs its share"))
             }
         }
+    }
+
+    /// What this holder sends to `receiver`. Only the joining participant gets something: terms of its share from
+    /// the helpers, or, if its scalar was restored from a backup, the data that all holders have.
+    pub(super) fn data_for(
+        &self,
+        plan: &CeremonyPlan,
+        receiver: u16,
+    ) -> Result<JoinerData, RoundError> {
+        let Self::Holder { party, .. } = self else { return Ok(JoinerData::Nothing) };
+        if plan.joining != Some(receiver) {
+            return Ok(JoinerData::Nothing);
+        }
+        if plan.helpers.is_empty() {
+            let session_id = party.session_id.clone();
+            let chain_code = party.derivation_data.chain_code;
+            return Ok(JoinerData::Common(Common { session_id, chain_code }));
+        }
+        if !plan.helpers.contains(&plan.own_id) {
+            return Ok(JoinerData::Nothing);
+        }
+        let helpers: Result<Vec<PartyIndex>, _> = plan.helpers.iter().copied().map(index).collect();
+        // The terms only add up if all helpers use the same id.
+        let term = party.repair_term(&helpers?, index(receiver)?, &plan.id);
+        term.map(JoinerData::Term).map_err(explain_repair)
     }
 
     /// Completes the joining participant's share with what the others sent.
@@ -140,51 +150,18 @@ impl StartingShare {
     }
 }
 
-impl Repair {
-    fn check(&self, place: Place) -> Result<(), RoundError> {
-        let participants = place.all();
-        let restored = self.helpers.is_empty();
-        let enough = restored || self.helpers.len() >= usize::from(place.threshold);
-        if !participants.contains(&self.joiner) {
-            Err(RoundError::Invalid("the joining signer isn't a participant"))
-        } else if self.helpers.contains(&self.joiner)
-            || !self.helpers.is_subset(&participants)
-            || !enough
-        {
-            Err(RoundError::Invalid(
-                "at least `threshold` other participants must help the joining one",
-            ))
-        } else {
-            Ok(())
-        }
+fn check_repair(plan: &CeremonyPlan) -> Result<(), RoundError> {
+    let Some(joiner) = plan.joining else { return Ok(()) };
+    let CeremonyPlan { participants, helpers, .. } = plan;
+    if !participants.contains(&joiner) {
+        return Err(RoundError::Invalid("the joining signer isn't a participant"));
     }
-
-    /// What this holder sends to `receiver`. Only the joining participant gets something.
-    pub(super) fn data_for(
-        &self,
-        starting_share: &StartingShare,
-        receiver: u16,
-    ) -> Result<JoinerData, RoundError> {
-        let StartingShare::Holder { party, .. } = starting_share else {
-            return Ok(JoinerData::Nothing);
-        };
-        let me = u16::from(party.party_index.as_u8());
-        if receiver != self.joiner {
-            return Ok(JoinerData::Nothing);
-        }
-        if self.helpers.is_empty() {
-            let session_id = party.session_id.clone();
-            let chain_code = party.derivation_data.chain_code;
-            return Ok(JoinerData::Common(Common { session_id, chain_code }));
-        }
-        if !self.helpers.contains(&me) {
-            return Ok(JoinerData::Nothing);
-        }
-        let helpers: Result<Vec<PartyIndex>, _> =
-            self.helpers.iter().map(|helper| index(*helper)).collect();
-        let term = party.repair_term(&helpers?, index(receiver)?, &self.id);
-        term.map(JoinerData::Term).map_err(explain_repair)
+    let enough = helpers.is_empty() || helpers.len() >= usize::from(plan.threshold);
+    if helpers.contains(&joiner) || !helpers.is_subset(participants) || !enough {
+        let reason = "at least `threshold` other participants must help the joining one";
+        return Err(RoundError::Invalid(reason));
     }
+    Ok(())
 }
 
 /// Names no culprit. A message of round 1 can be from before a resumption of the log, when the same
@@ -196,11 +173,11 @@ fn other_plan(sender: u16) -> RoundError {
 }
 
 /// Adds or removes holders at the end, because the protocol numbers them without gaps.
-fn resized(public: &DklsPublic, place: Place) -> Result<DklsPublic, RoundError> {
-    if public.threshold() != place.threshold {
+fn resized(public: &DklsPublic, plan: &CeremonyPlan) -> Result<DklsPublic, RoundError> {
+    if public.threshold() != plan.threshold {
         return Err(RoundError::Invalid("the threshold of a key can't change"));
     }
-    public.resized(place.holders)
+    public.resized(plan.count())
 }
 
 /// Adds the data that all holders have. If they send different data, the change fails, because
@@ -230,21 +207,21 @@ fn add_common(
 /// A party that has only the restored scalar. The change of shares creates the rest.
 fn party_with_scalar(
     public: &DklsPublic,
-    place: Place,
+    plan: &CeremonyPlan,
     secret: &Secret,
 ) -> Result<Party, RoundError> {
-    let scalar = restored_scalar(public, place.holder, secret)?;
-    let mut party = party_without_share(public, place)?;
+    let scalar = restored_scalar(public, plan.own_id, secret)?;
+    let mut party = party_without_share(public, plan)?;
     party.poly_point = *scalar;
     party.derivation_data.poly_point = *scalar;
     Ok(party)
 }
 
-fn party_without_share(public: &DklsPublic, place: Place) -> Result<Party, RoundError> {
+fn party_without_share(public: &DklsPublic, plan: &CeremonyPlan) -> Result<Party, RoundError> {
     let pk = *public.package().verifying_key();
     Ok(Party {
-        parameters: parameters(place.threshold, place.holders)?,
-        party_index: index(place.holder)?,
+        parameters: parameters(plan.threshold, plan.count())?,
+        party_index: index(plan.own_id)?,
         session_id: Vec::new(),
         poly_point: Scalar::ZERO,
         pk,

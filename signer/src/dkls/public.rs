@@ -1,7 +1,5 @@
 //! The public data of a key in shares, which is the same for all holders.
 
-use std::collections::BTreeSet;
-
 use dkls23_secp256k1::{
     PublicKeyPackage,
     protocols::{Parameters, PartyIndex},
@@ -10,37 +8,10 @@ use k256_of_dkls23::elliptic_curve::group::GroupEncoding;
 use k256_of_dkls23::{AffinePoint, ProjectivePoint, Scalar, elliptic_curve::ff::Field};
 
 use super::wire::{decode, encode};
-use crate::threshold::{CeremonyPlan, MAX_PARTICIPANTS, RoundError};
+use crate::threshold::{MAX_PARTICIPANTS, RoundError};
 
 /// The public key, the threshold, and each holder's public share.
 pub struct DklsPublic(PublicKeyPackage);
-
-/// This holder's place among the holders of a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Place {
-    /// This holder's number, from 1.
-    pub(super) holder: u16,
-    pub(super) threshold: u16,
-    /// The number of holders.
-    pub(super) holders: u16,
-}
-
-impl Place {
-    /// The library needs holders that are numbered without gaps.
-    pub(super) fn of(plan: &CeremonyPlan) -> Result<Self, RoundError> {
-        plan.check_without_gaps()?;
-        let holders = u16::try_from(plan.participants.len()).unwrap_or(u16::MAX);
-        Ok(Self { holder: plan.own_id, threshold: plan.threshold, holders })
-    }
-
-    pub(super) fn all(self) -> BTreeSet<u16> {
-        (1..=self.holders).collect()
-    }
-
-    pub(super) fn others(self) -> BTreeSet<u16> {
-        self.all().into_iter().filter(|number| *number != self.holder).collect()
-    }
-}
 
 /// Converts a holder's number for the library.
 pub(super) fn index(holder: u16) -> Result<PartyIndex, RoundError> {

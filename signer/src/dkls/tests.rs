@@ -27,7 +27,7 @@ use super::{
 };
 use crate::threshold::{
     ByParticipant, Received, RoundError, SigningPayload, SigningSession,
-    harness::{
+    tests::harness::{
         Change, Shares, Wire, change, generate, honest, run, session, sign, successes, two_of_three,
     },
 };

@@ -1,5 +1,4 @@
-//! The rounds of a ceremony: distributed key generation (frost-core's `keys::dkg`), or resharing of an
-//! existing key, which `reshare` explains.
+//! The rounds of a distributed key generation (frost-core's `keys::dkg`).
 //!
 //! To generate a key, each participant chooses a random polynomial, and commits to it in round 1. In
 //! round 2 it gives each other participant a point of it. The sum of the points that a participant
@@ -18,27 +17,22 @@ use rand::rngs::OsRng;
 use strongroom_chains::threshold::frost::{explain, identifier};
 use strongroom_secrets::Secret;
 
-use super::{
-    FrostShare, Suite,
-    reshare::{Resharing, ResharingOutcome},
-};
+use super::{FrostShare, Suite};
 use crate::threshold::{
     ByParticipant, CeremonyPlan, ExpectedSenders, Output, Received, Round, RoundError, RoundOutcome,
 };
 
 pub(super) enum Ceremony<C: Suite> {
-    KeyGeneration1 {
+    Round1 {
         plan: CeremonyPlan,
         secret: Box<round1::SecretPackage<C>>,
         broadcast: Vec<u8>,
     },
-    KeyGeneration2 {
+    Round2 {
         plan: CeremonyPlan,
         secret: Box<round2::SecretPackage<C>>,
         packages: BTreeMap<Identifier<C>, round1::Package<C>>,
     },
-    /// With this participant's number.
-    Resharing(u16, Box<Resharing<C>>),
 }
 
 /// Converts an error of the library. Names the participant that caused it, if there is proof.
@@ -49,12 +43,12 @@ fn blame<C: Suite>(plan: &CeremonyPlan, error: &frost_core::Error<C>) -> RoundEr
 impl<C: Suite> Ceremony<C> {
     pub(super) fn generate(plan: &CeremonyPlan) -> Result<(Box<dyn Round>, Output), RoundError> {
         plan.check_without_gaps()?;
-        let count = u16::try_from(plan.participants.len()).unwrap_or(u16::MAX);
+        let count = plan.count();
         let (secret, package) =
             dkg::part1::<C, _>(identifier(plan.own_id)?, count, plan.threshold, OsRng)
                 .map_err(|error| blame(plan, &error))?;
         let broadcast = package.serialize().map_err(|error| blame(plan, &error))?;
-        let round = Self::KeyGeneration1 {
+        let round = Self::Round1 {
             plan: plan.clone(),
             secret: Box::new(secret),
             broadcast: broadcast.clone(),
@@ -66,27 +60,26 @@ impl<C: Suite> Ceremony<C> {
 impl<C: Suite> Round for Ceremony<C> {
     fn expected_senders(&self) -> ExpectedSenders {
         match self {
-            Self::KeyGeneration1 { plan, .. } => ExpectedSenders {
+            Self::Round1 { plan, .. } => ExpectedSenders {
                 broadcasts: plan.participants.clone(),
                 private_messages: BTreeSet::new(),
             },
-            Self::KeyGeneration2 { plan, .. } => {
+            Self::Round2 { plan, .. } => {
                 ExpectedSenders { broadcasts: BTreeSet::new(), private_messages: plan.others() }
             }
-            Self::Resharing(_, resharing) => resharing.expected_senders(),
         }
     }
 
     fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
         self.expected_senders().check(received)?;
         match *self {
-            Self::KeyGeneration1 { plan, secret, broadcast } => {
+            Self::Round1 { plan, secret, broadcast } => {
                 if received.broadcasts.get(&plan.own_id) != Some(&broadcast) {
                     return Err(RoundError::OwnMessageAltered);
                 }
                 deal(plan, *secret, received)
             }
-            Self::KeyGeneration2 { plan, secret, packages } => {
+            Self::Round2 { plan, secret, packages } => {
                 let mut shares = BTreeMap::new();
                 for (sender, message) in received.private_messages {
                     let share = round2::Package::deserialize(message.expose());
@@ -98,15 +91,6 @@ impl<C: Suite> Round for Ceremony<C> {
                 let share = FrostShare::new(plan.own_id, key_package, public)?;
                 Ok(RoundOutcome::NewShare(Arc::new(share)))
             }
-            Self::Resharing(own_id, resharing) => Ok(match resharing.finish_round(received)? {
-                ResharingOutcome::Continue(resharing, output) => {
-                    let next = Self::Resharing(own_id, Box::new(resharing));
-                    RoundOutcome::Continue(Box::new(next), output)
-                }
-                ResharingOutcome::Complete(key_package, public) => {
-                    RoundOutcome::NewShare(Arc::new(FrostShare::new(own_id, key_package, public)?))
-                }
-            }),
         }
     }
 }
@@ -133,6 +117,6 @@ fn deal<C: Suite>(
         let bytes = share.serialize().map_err(|error| blame(&plan, &error))?;
         private_messages.insert(receiver, Secret::new(bytes));
     }
-    let next = Ceremony::KeyGeneration2 { plan, secret: Box::new(secret), packages };
+    let next = Ceremony::Round2 { plan, secret: Box::new(secret), packages };
     Ok(RoundOutcome::Continue(Box::new(next), Output { broadcast: Vec::new(), private_messages }))
 }

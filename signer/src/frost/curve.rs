@@ -11,7 +11,6 @@ use frost_core::{
 };
 use strongroom_chains::threshold::frost::Scalar;
 
-use super::reshare::failed;
 use crate::threshold::RoundError;
 
 pub(super) type Point<C> = <<C as Ciphersuite>::Group as Group>::Element;
@@ -73,11 +72,9 @@ pub(super) fn encode<C: Ciphersuite>(point: &Point<C>) -> Result<Vec<u8>, RoundE
 }
 
 pub(super) fn to_point<C: Ciphersuite>(share: &VerifyingShare<C>) -> Result<Point<C>, RoundError> {
-    let bytes = share.serialize().map_err(|error| failed(&error))?;
+    let bytes = share.serialize()?;
     // frost-core doesn't expose the point of a verifying share, but it does for a commitment with the same encoding.
-    CoefficientCommitment::<C>::deserialize(&bytes)
-        .map(|point| point.value())
-        .map_err(|error| failed(&error))
+    Ok(CoefficientCommitment::<C>::deserialize(&bytes)?.value())
 }
 
 /// Evaluates a committed refresh polynomial, whose constant term is zero. The result is the public point of the refresh
@@ -89,9 +86,8 @@ pub(super) fn evaluate_commitment<C: Ciphersuite>(
     let x = scalar::<C>(participant);
     let mut power = x;
     let mut sum = C::Group::identity();
-    for bytes in package.commitment().serialize().map_err(|error| failed(&error))? {
-        let point =
-            CoefficientCommitment::<C>::deserialize(&bytes).map_err(|error| failed(&error))?;
+    for bytes in package.commitment().serialize()? {
+        let point = CoefficientCommitment::<C>::deserialize(&bytes)?;
         sum = sum + point.value() * power;
         power = power * x;
     }

@@ -13,17 +13,16 @@ mod signing;
 #[cfg(test)]
 mod tests;
 
-use std::{collections::BTreeSet, marker::PhantomData, sync::Arc};
+use std::{marker::PhantomData, sync::Arc};
 
 use frost_core::{
-    Field, Group,
+    Ciphersuite, Field, Group,
     keys::{KeyPackage, PublicKeyPackage, SigningShare, VerifyingShare},
 };
 use strongroom_chains::{
     frost::KeyPath,
     threshold::frost::{
-        self as public, Ed25519, Scalar, Taproot, child_package, identifier, participants,
-        read_package,
+        self as public, Ed25519, Scalar, Taproot, child_package, identifier, read_package,
     },
 };
 use strongroom_domain::key::Protocol;
@@ -102,8 +101,7 @@ impl<C: Suite> ThresholdProtocol for Frost<C> {
                 (public, Some(own))
             }
         };
-        let (resharing, output) = Resharing::start(plan.clone(), public, own)?;
-        Ok((Box::new(Ceremony::Resharing(plan.own_id, Box::new(resharing))), output))
+        Resharing::start(plan.clone(), public, own)
     }
 
     fn load_share(&self, bytes: &Secret) -> Result<Arc<dyn KeyShare>, RoundError> {
@@ -123,6 +121,13 @@ impl<C: Suite> ThresholdProtocol for Frost<C> {
 #[expect(clippy::needless_pass_by_value, reason = "an error to be mapped comes by value")]
 fn damaged(error: impl ToString) -> RoundError {
     RoundError::Damaged(error.to_string())
+}
+
+/// An error of the library that is proven against nobody.
+impl<C: Ciphersuite> From<frost_core::Error<C>> for RoundError {
+    fn from(error: frost_core::Error<C>) -> Self {
+        Self::Failed(error.to_string())
+    }
 }
 
 /// Makes a participant's key package from its secret scalar, which must match its verifying share.
@@ -200,10 +205,6 @@ impl<C: Suite> FrostShare<C> {
         let key = *public.verifying_key();
         let threshold = *own.min_signers();
         Ok(C::tweak_share(KeyPackage::new(id, signing_share, verifying_share, key, threshold)))
-    }
-
-    fn participants(&self) -> BTreeSet<u16> {
-        participants(&self.public)
     }
 }
 

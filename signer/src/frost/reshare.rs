@@ -16,7 +16,10 @@
 //!
 //! The threshold is always the key's own, never one from a message (CVE-2025-58359).
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use frost_core::{
     Ciphersuite, Group, Identifier,
@@ -36,13 +39,14 @@ use super::curve::{
     Point, decode_points, encode, evaluate_commitment, interpolate, interpolate_key,
     lagrange_coefficient, multiply_generator, scalar, to_point,
 };
+use super::{FrostShare, Suite};
 use crate::threshold::{
-    ByParticipant, CeremonyPlan, ExpectedSenders, Output, Received, RoundError,
+    ByParticipant, CeremonyPlan, ExpectedSenders, Output, Received, Round, RoundError, RoundOutcome,
 };
 
 pub(super) struct Resharing<C: Ciphersuite> {
+    /// Its threshold is the key's own.
     plan: CeremonyPlan,
-    threshold: u16,
     public: PublicKeyPackage<C>,
     /// This participant's old share. The joining participant has none.
     own: Option<KeyPackage<C>>,
@@ -66,15 +70,6 @@ enum State<C: Ciphersuite> {
 
 /// For each helper, the public points of the deltas that it gives to the helpers.
 type DeltaCommitments<C> = BTreeMap<u16, BTreeMap<u16, Point<C>>>;
-
-pub(super) enum ResharingOutcome<C: Ciphersuite> {
-    Continue(Resharing<C>, Output),
-    Complete(KeyPackage<C>, PublicKeyPackage<C>),
-}
-
-pub(super) fn failed<C: Ciphersuite>(error: &frost_core::Error<C>) -> RoundError {
-    RoundError::Failed(error.to_string())
-}
 
 fn culprit(culprit: u16, reason: &str) -> RoundError {
     RoundError::Culprit { culprit, reason: reason.to_owned() }
@@ -124,12 +119,37 @@ impl CeremonyPlan {
     }
 }
 
-impl<C: Ciphersuite> Resharing<C> {
+impl<C: Suite> Round for Resharing<C> {
+    fn expected_senders(&self) -> ExpectedSenders {
+        let State::Round1 { own_delta, .. } = &self.state else {
+            return ExpectedSenders {
+                broadcasts: BTreeSet::new(),
+                private_messages: self.plan.others(),
+            };
+        };
+        let private_messages =
+            if own_delta.is_some() { self.plan.other_helpers() } else { BTreeSet::new() };
+        ExpectedSenders { broadcasts: self.plan.participants.clone(), private_messages }
+    }
+
+    fn finish(self: Box<Self>, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
+        self.expected_senders().check(received)?;
+        let State::Round1 { broadcast, .. } = &self.state else {
+            return self.finish_round2(received);
+        };
+        if received.broadcasts.get(&self.plan.own_id) != Some(broadcast) {
+            return Err(RoundError::OwnMessageAltered);
+        }
+        self.finish_round1(received)
+    }
+}
+
+impl<C: Suite> Resharing<C> {
     pub(super) fn start(
         mut plan: CeremonyPlan,
         public: PublicKeyPackage<C>,
         own: Option<KeyPackage<C>>,
-    ) -> Result<(Self, Output), RoundError> {
+    ) -> Result<(Box<dyn Round>, Output), RoundError> {
         if plan.helpers.is_empty() {
             // A participant with a restored scalar has its whole share, so it takes part like all others.
             plan.joining = None;
@@ -150,13 +170,11 @@ impl<C: Ciphersuite> Resharing<C> {
                 "the share has another threshold than the key".to_owned(),
             ));
         }
-        let count = u16::try_from(plan.participants.len())
-            .map_err(|_| RoundError::Invalid("too many participants"))?;
+        let count = plan.count();
         // Every participant commits to its refresh polynomial.
         let (secret, package) =
-            refresh::refresh_dkg_part1::<C, _>(identifier(plan.own_id)?, count, threshold, OsRng)
-                .map_err(|error| failed(&error))?;
-        let package = package.serialize().map_err(|error| failed(&error))?;
+            refresh::refresh_dkg_part1::<C, _>(identifier(plan.own_id)?, count, threshold, OsRng)?;
+        let package = package.serialize()?;
         let mut private_messages = ByParticipant::new();
         let mut commitments = Vec::new();
         let mut own_delta = None;
@@ -170,8 +188,7 @@ impl<C: Ciphersuite> Resharing<C> {
                 own,
                 &mut OsRng,
                 identifier(joining)?,
-            )
-            .map_err(|error| failed(&error))?;
+            )?;
             for helper in &plan.helpers {
                 let delta = deltas.get(&identifier(*helper)?).copied();
                 let delta = delta.ok_or(RoundError::Invalid("there is no delta for a helper"))?;
@@ -187,40 +204,8 @@ impl<C: Ciphersuite> Resharing<C> {
         let broadcast = encode_pair(&package, &commitments);
         let state =
             State::Round1 { secret: Box::new(secret), broadcast: broadcast.clone(), own_delta };
-        Ok((Self { plan, threshold, public, own, state }, Output { broadcast, private_messages }))
-    }
-
-    pub(super) fn expected_senders(&self) -> ExpectedSenders {
-        match &self.state {
-            State::Round1 { own_delta, .. } => ExpectedSenders {
-                broadcasts: self.plan.participants.clone(),
-                private_messages: if own_delta.is_some() {
-                    self.plan.other_helpers()
-                } else {
-                    BTreeSet::new()
-                },
-            },
-            State::Round2 { .. } => ExpectedSenders {
-                broadcasts: BTreeSet::new(),
-                private_messages: self.plan.others(),
-            },
-        }
-    }
-
-    pub(super) fn finish_round(
-        self,
-        received: &Received<'_>,
-    ) -> Result<ResharingOutcome<C>, RoundError> {
-        self.expected_senders().check(received)?;
-        if let State::Round1 { broadcast, .. } = &self.state
-            && received.broadcasts.get(&self.plan.own_id) != Some(broadcast)
-        {
-            return Err(RoundError::OwnMessageAltered);
-        }
-        match self.state {
-            State::Round1 { .. } => self.finish_round1(received),
-            State::Round2 { .. } => self.finish_round2(received),
-        }
+        let round = Box::new(Self { plan, public, own, state });
+        Ok((round, Output { broadcast, private_messages }))
     }
 
     /// Decodes and checks the broadcasts of round 1: refresh packages, and the helpers' commitments to deltas.
@@ -237,7 +222,7 @@ impl<C: Ciphersuite> Resharing<C> {
             let (package, rest) = decode_pair(bytes).ok_or_else(malformed)?;
             let package = round1::Package::<C>::deserialize(package).map_err(|_any| malformed())?;
             let coefficients = package.commitment().serialize().map_err(|_any| malformed())?;
-            if coefficients.len().checked_add(1) != Some(usize::from(self.threshold)) {
+            if coefficients.len().checked_add(1) != Some(usize::from(self.plan.threshold)) {
                 return Err(culprit(
                     *sender,
                     "the degree of its polynomial doesn't match the key's threshold",
@@ -279,7 +264,7 @@ impl<C: Ciphersuite> Resharing<C> {
         }
     }
 
-    fn finish_round1(mut self, received: &Received<'_>) -> Result<ResharingOutcome<C>, RoundError> {
+    fn finish_round1(mut self, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
         let (packages, deltas) = self.read_broadcasts(received.broadcasts)?;
         let State::Round1 { secret, own_delta, .. } = self.state else {
             return Err(RoundError::Invalid("round 1 is over"));
@@ -302,14 +287,13 @@ impl<C: Ciphersuite> Resharing<C> {
             let sum = repairable::repair_share_part2::<C>(&received_deltas);
             sigma = Some(Zeroizing::new(sum.serialize()));
         }
-        let (secret, shares) =
-            refresh::refresh_dkg_part2::<C>(*secret, &packages).map_err(|error| failed(&error))?;
+        let (secret, shares) = refresh::refresh_dkg_part2::<C>(*secret, &packages)?;
         let mut private_messages = ByParticipant::new();
         for receiver in self.plan.others() {
             let share = shares.get(&identifier(receiver)?);
             let share =
                 share.ok_or(RoundError::Invalid("there is no refresh share for a participant"))?;
-            let share = Zeroizing::new(share.serialize().map_err(|error| failed(&error))?);
+            let share = Zeroizing::new(share.serialize()?);
             let sigma = sigma
                 .as_deref()
                 .map(Vec::as_slice)
@@ -318,10 +302,11 @@ impl<C: Ciphersuite> Resharing<C> {
             private_messages.insert(receiver, Secret::new(encode_pair(&share, sigma)));
         }
         self.state = State::Round2 { secret: Box::new(secret), packages, deltas };
-        Ok(ResharingOutcome::Continue(self, Output { broadcast: Vec::new(), private_messages }))
+        let output = Output { broadcast: Vec::new(), private_messages };
+        Ok(RoundOutcome::Continue(Box::new(self), output))
     }
 
-    fn finish_round2(self, received: &Received<'_>) -> Result<ResharingOutcome<C>, RoundError> {
+    fn finish_round2(self, received: &Received<'_>) -> Result<RoundOutcome, RoundError> {
         let State::Round2 { secret, packages, deltas } = self.state else {
             return Err(RoundError::Invalid("round 1 is not over"));
         };
@@ -359,8 +344,9 @@ impl<C: Ciphersuite> Resharing<C> {
         // Only the joining participant has no share, and computes it from the sigmas.
         let own = match self.own {
             Some(own) => own,
-            None => repairable::repair_share_part3::<C>(&sigmas, identifier(plan.own_id)?, &public)
-                .map_err(|error| failed(&error))?,
+            None => {
+                repairable::repair_share_part3::<C>(&sigmas, identifier(plan.own_id)?, &public)?
+            }
         };
         if to_point(own.verifying_share())? != verifying_share(&public, plan.own_id)? {
             return Err(RoundError::Damaged(
@@ -368,10 +354,9 @@ impl<C: Ciphersuite> Resharing<C> {
             ));
         }
         let (key_package, new_public) =
-            refresh::refresh_dkg_shares::<C>(&secret, &packages, &shares, public, own)
-                .map_err(|error| failed(&error))?;
-        check_key(&new_public, &self.public, self.threshold, &plan)?;
-        Ok(ResharingOutcome::Complete(key_package, new_public))
+            refresh::refresh_dkg_shares::<C>(&secret, &packages, &shares, public, own)?;
+        check_key(&new_public, &self.public, &plan)?;
+        Ok(RoundOutcome::NewShare(Arc::new(FrostShare::new(plan.own_id, key_package, new_public)?)))
     }
 }
 
@@ -379,13 +364,12 @@ impl<C: Ciphersuite> Resharing<C> {
 fn check_key<C: Ciphersuite>(
     new: &PublicKeyPackage<C>,
     old: &PublicKeyPackage<C>,
-    threshold: u16,
     plan: &CeremonyPlan,
 ) -> Result<(), RoundError> {
-    let signers = plan.participants.iter().take(usize::from(threshold));
+    let signers = plan.participants.iter().take(usize::from(plan.threshold));
     let shares = signers.map(|id| Ok((*id, verifying_share(new, *id)?)));
     let key = interpolate_key::<C>(&shares.collect::<Result<BTreeMap<_, _>, RoundError>>()?)?;
-    let expected = old.verifying_key().serialize().map_err(|error| failed(&error))?;
+    let expected = old.verifying_key().serialize()?;
     if encode::<C>(&key)? == expected
         && new.verifying_key() == old.verifying_key()
         && new.min_signers() == old.min_signers()
@@ -405,7 +389,7 @@ fn add_joining<C: Ciphersuite>(
     let shares = plan.helpers.iter().map(|id| Ok((*id, verifying_share(public, *id)?)));
     let shares = shares.collect::<Result<BTreeMap<_, _>, RoundError>>()?;
     let share = encode::<C>(&interpolate::<C>(&shares, scalar::<C>(joining))?)?;
-    let share = VerifyingShare::deserialize(&share).map_err(|error| failed(&error))?;
+    let share = VerifyingShare::deserialize(&share)?;
     let mut verifying_shares = public.verifying_shares().clone();
     verifying_shares.insert(identifier(joining)?, share);
     Ok(PublicKeyPackage::new(verifying_shares, *public.verifying_key(), public.min_signers()))

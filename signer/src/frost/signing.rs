@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use frost_core::{keys::KeyPackage, round1, round2};
 use rand::rngs::OsRng;
-use strongroom_chains::threshold::frost::{encode_list, signing_packages};
+use strongroom_chains::threshold::frost::{encode_list, participants, signing_packages};
 
 use super::{FrostShare, Suite, damaged};
 use crate::threshold::{
@@ -37,7 +37,7 @@ impl<C: Suite> Signing<C> {
         session: &SigningSession,
     ) -> Result<(Box<dyn Round>, Output), RoundError> {
         let threshold = *share.key_package.min_signers();
-        session.check(share.participant(), threshold, &share.participants())?;
+        session.check(share.participant(), threshold, &participants(&share.public))?;
         let mut secrets = Vec::new();
         let mut commitments = Vec::new();
         for payload in &session.payloads {
@@ -74,8 +74,7 @@ impl<C: Suite> Round for Signing<C> {
         for (PayloadSecrets { key_package, nonces }, package) in
             self.secrets.into_iter().zip(&packages)
         {
-            let partial_signature = round2::sign(package, &nonces, &key_package)
-                .map_err(|error| RoundError::Failed(error.to_string()))?;
+            let partial_signature = round2::sign(package, &nonces, &key_package)?;
             // Others would mistake the invalid signature of a damaged key share for cheating, so it isn't sent.
             frost_core::verify_signature_share(
                 *key_package.identifier(),

@@ -22,7 +22,7 @@ use strongroom_chains::{
 use super::{ED25519, TAPROOT};
 use crate::threshold::{
     RoundError, ThresholdProtocol as _,
-    harness::{
+    tests::harness::{
         Change, Protocol, Results, Shares, Wire, change, combined, generate, honest, session, sign,
         successes,
     },

@@ -12,21 +12,21 @@ use rustls::ServerConfig;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
+    Bytes, SignerId,
     charter::{self, TlsPublicKey},
     signer::Running,
 };
 use strongroom_ledger::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
     DurableFileError, Existing, KeySource, SealError, Sealer, Secret, SecretText,
-    hd::{Curve, ExtendedKey, HARDENED, Words},
-    write_durably,
+    hd::{Words, ed25519_key},
+    own_program, write_durably,
 };
 use strongroom_signer_connection::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 
-use crate::program::{OwnProgramError, own_program};
-use crate::sealing::{MessageError, SealingKey};
+use crate::{pinned::Pinned, sealing::SealingKey};
 
 /// The encrypted file with all secrets of the identity.
 pub(crate) const FILE: &str = "identity.sealed";
@@ -89,10 +89,9 @@ pub enum IdentityError {
     Json(#[from] serde_json::Error),
     #[error("{} contains no signer's identity of this version", path.display())]
     Malformed { path: PathBuf },
+
     #[error(transparent)]
-    Message(#[from] MessageError),
-    #[error(transparent)]
-    Program(#[from] OwnProgramError),
+    Program(#[from] std::io::Error),
 }
 
 /// A signer's keys. They are wiped from memory when it is dropped.
@@ -153,9 +152,8 @@ impl Identity {
 
     /// Derives the keys of an offline signer (SLIP-10).
     fn of_seed(seed: Secret) -> Option<Self> {
-        let master = ExtendedKey::master(Curve::Ed25519, &seed).ok()?;
         // The numbers can't change, because the same words must give the same keys again.
-        let key = |number: u32| Some(master.child(HARDENED | number).ok()?.secret());
+        let key = |number: u32| ed25519_key(&seed, &[number]);
         let identity_key = SigningKey::from_bytes(key(0)?.expose().first_chunk::<32>()?);
         let public = Sha256::digest(identity_key.verifying_key().to_bytes());
         Some(Self {
@@ -176,7 +174,8 @@ impl Identity {
         link: Option<Link>,
     ) -> Result<Enrolment, IdentityError> {
         // The signer names its HSM in its first report, because operators may add one after the setup.
-        let running = Some(Running { program: own_program()?, hsm: None });
+        let running =
+            Some(Running { program: strongroom_domain::Digest(own_program()?.into()), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), Existing::Keep)?;
@@ -233,6 +232,22 @@ impl Identity {
         self.identity_key.sign(statement).to_bytes()
     }
 
+    /// Like [`Self::sign_statement`], in the form that the log has.
+    pub fn sign_text(&self, statement: &str) -> Bytes {
+        Bytes(self.sign_statement(statement.as_bytes()).to_vec())
+    }
+
+    /// The keys that the log with this first entry must list for this signer.
+    pub fn pinned(&self, genesis: strongroom_domain::Digest) -> Pinned {
+        let signer = SignerId(self.signer);
+        Pinned {
+            genesis,
+            signer,
+            identity_key: self.identity_key(),
+            witness_key: self.witness_key(),
+        }
+    }
+
     /// The Ed25519 public key for this signer's cosignatures.
     pub fn witness_key(&self) -> [u8; 32] {
         self.witness.verifying_key().to_bytes()
@@ -267,17 +282,14 @@ impl Identity {
         if let Some(seed) = &self.seed {
             return Secret::new(seed.expose().to_vec());
         }
-        let identity_key = zeroize::Zeroizing::new(self.identity_key.to_bytes());
-        let witness = zeroize::Zeroizing::new(self.witness.to_bytes());
-        Secret::new(
-            [
-                self.signer.as_bytes().as_slice(),
-                identity_key.as_slice(),
-                self.sealing.to_secret().expose(),
-                witness.as_slice(),
-            ]
-            .concat(),
-        )
+        let sealing = self.sealing.to_secret();
+        let parts: [&[u8]; 4] = [
+            self.signer.as_bytes(),
+            self.identity_key.as_bytes(),
+            sealing.expose(),
+            self.witness.as_bytes(),
+        ];
+        Secret::new(parts.concat())
     }
 
     fn from_secret(secret: &[u8]) -> Option<Self> {

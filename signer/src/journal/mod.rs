@@ -23,7 +23,7 @@ use std::{
 };
 
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_secrets::sync_directory;
+use strongroom_secrets::{Existing, sync_directory, write_durably};
 use thiserror::Error;
 
 #[derive(Debug, Error)]
@@ -94,14 +94,11 @@ impl Journal {
     /// Creates an empty journal. Refuses if the file exists. [`Journal::open`] never creates one,
     /// so a lost file isn't mistaken for a new signer.
     pub fn create(path: &Path) -> Result<(), JournalError> {
-        let io_error =
-            |step| move |source| JournalError::Io { step, path: path.to_owned(), source };
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true).mode(0o600);
-        options.open(path).and_then(|file| file.sync_all()).map_err(io_error("create"))?;
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync_directory(directory.unwrap_or(Path::new(".")))
-            .map_err(io_error("sync the directory of"))
+        write_durably(path, b"", Existing::Keep).map_err(|error| JournalError::Io {
+            step: "create",
+            path: path.to_owned(),
+            source: io::Error::other(error),
+        })
     }
 
     /// Opens and locks a journal, reads it, and removes an incomplete last write.

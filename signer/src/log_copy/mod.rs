@@ -9,7 +9,6 @@
 use std::{
     fs::{File, OpenOptions},
     io::{self, BufReader, Seek as _, SeekFrom, Write},
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
 };
 
@@ -17,7 +16,7 @@ use strongroom_ledger::{
     Chain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, Pair, Reader, Writer},
 };
-use strongroom_secrets::sync_directory;
+use strongroom_secrets::{Existing, write_durably};
 use thiserror::Error;
 
 /// The maximum number of entries in a page of the copy.
@@ -95,13 +94,8 @@ pub struct Opened {
 impl LogCopy {
     /// Creates an empty copy. Refuses if the file exists.
     pub fn create(path: &Path) -> Result<(), LogCopyError> {
-        let at = failure("create", path);
-        let mut options = OpenOptions::new();
-        options.write(true).create_new(true).mode(0o600);
-        options.open(path).and_then(|file| file.sync_all()).map_err(at)?;
-        let directory = path.parent().filter(|parent| !parent.as_os_str().is_empty());
-        sync_directory(directory.unwrap_or(Path::new(".")))
-            .map_err(failure("sync the directory of", path))
+        let created = write_durably(path, b"", Existing::Keep).map_err(io::Error::other);
+        created.map_err(failure("create", path))
     }
 
     /// Verifies the whole file and compares it with the head that the journal acknowledged. Calls

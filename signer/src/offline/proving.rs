@@ -5,18 +5,12 @@ use std::str::FromStr;
 
 use strongroom_chains::bitcoin::multisig::Descriptor;
 use strongroom_domain::{Bytes, KeyId, LogId, statement};
-use thiserror::Error;
 
-#[derive(Debug, Error)]
-pub enum SpendProofStatementError {
-    #[error(
-        "this is not the statement of a spend proof: use the unchanged file from `strongroom key \
-         proof export`"
-    )]
-    Statement,
-    #[error("the public key in the statement is not a descriptor: {0}")]
-    Descriptor(#[from] strongroom_chains::bitcoin::multisig::DescriptorError),
-}
+use crate::Failure;
+
+/// The error for any other text.
+const NOT_A_STATEMENT: &str = "this is not the statement of a spend proof: use the unchanged file \
+                               from `strongroom key proof export`";
 
 /// A statement that was checked.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -29,28 +23,28 @@ pub struct SpendProofStatement {
 }
 
 impl FromStr for SpendProofStatement {
-    type Err = SpendProofStatementError;
+    type Err = Failure;
 
-    fn from_str(text: &str) -> Result<Self, SpendProofStatementError> {
-        let field = |name: &str| {
-            let line = text.lines().find_map(|line| line.strip_prefix(name));
-            line.map(str::trim).ok_or(SpendProofStatementError::Statement)
-        };
-        let log =
-            field("Log:")?.parse::<LogId>().map_err(|_| SpendProofStatementError::Statement)?;
-        let key =
-            field("Key:")?.parse::<KeyId>().map_err(|_| SpendProofStatementError::Statement)?;
-        let epoch =
-            field("Shares:")?.parse::<u32>().map_err(|_| SpendProofStatementError::Statement)?;
+    fn from_str(text: &str) -> Result<Self, Failure> {
+        let log: LogId = field(text, "Log:")?;
+        let key = field(text, "Key:")?;
+        let epoch = field(text, "Shares:")?;
         let public =
-            hex::decode(field("Public key:")?).map_err(|_| SpendProofStatementError::Statement)?;
-        let descriptor =
-            String::from_utf8(public.clone()).map_err(|_| SpendProofStatementError::Statement)?;
-        let statement = statement::spend_proof(log, key, epoch, &Bytes(public));
+            hex::decode(field::<String>(text, "Public key:")?).map_err(|_| NOT_A_STATEMENT)?;
+        let statement = statement::spend_proof(log, key, epoch, &Bytes(public.clone()));
         // An editor may have changed the last line break.
         if statement.trim_end() != text.trim_end() {
-            return Err(SpendProofStatementError::Statement);
+            return Err(NOT_A_STATEMENT.into());
         }
-        Ok(Self { key, epoch, descriptor: descriptor.parse()?, statement })
+        let descriptor =
+            String::from_utf8(public).map_err(|_| NOT_A_STATEMENT)?.parse().map_err(|error| {
+                format!("the public key in the statement is not a descriptor: {error}")
+            })?;
+        Ok(Self { key, epoch, descriptor, statement })
     }
+}
+
+fn field<T: FromStr>(text: &str, name: &str) -> Result<T, &'static str> {
+    let line = text.lines().find_map(|line| line.strip_prefix(name));
+    line.and_then(|line| line.trim().parse().ok()).ok_or(NOT_A_STATEMENT)
 }

@@ -3,6 +3,7 @@
 
 use std::fmt::Write as _;
 
+use crate::Failure;
 use strongroom_chains::bitcoin::{
     DecodeError,
     multisig::{OutputKind, UnsignedTx},
@@ -19,35 +20,35 @@ pub struct Review {
 
 impl Review {
     /// Fails if an output has no address, or if amounts are invalid.
-    pub fn of(unsigned: &UnsignedTx) -> Result<Self, DecodeError> {
+    pub fn of(unsigned: &UnsignedTx) -> Result<Self, Failure> {
         let descriptor = unsigned.descriptor();
         let mut text = String::new();
         let network = unsigned.chain().network;
         let needed = descriptor.threshold();
         let total = descriptor.keys().len();
-        line(&mut text, &format!("Transaction {} on {network}", unsigned.id()));
-        line(&mut text, &format!("from a wallet of {needed} of {total} cosigners"));
+        writeln!(text, "Transaction {} on {network}", unsigned.id())?;
+        writeln!(text, "from a wallet of {needed} of {total} cosigners")?;
         let utxo_count = unsigned.spends().count();
-        line(&mut text, &format!("spends {utxo_count} of its UTXOs"));
+        writeln!(text, "spends {utxo_count} of its UTXOs")?;
         if unsigned.lock_time() > 0 {
-            line(&mut text, &format!("not before block {}", unsigned.lock_time()));
+            writeln!(text, "not before block {}", unsigned.lock_time())?;
         }
         let mut paid = Amount::ZERO;
         for output in unsigned.outputs()? {
             let amount = format_amount(network, output.amount);
             match output.kind {
                 OutputKind::Own(path) => {
-                    line(&mut text, &format!("change to the wallet's own {path}: {amount}"));
+                    writeln!(text, "change to the wallet's own {path}: {amount}")?;
                 }
                 OutputKind::Payment => {
                     paid = paid.checked_add(output.amount).ok_or(DecodeError::Money)?;
-                    line(&mut text, &format!("PAYS {amount} to"));
+                    writeln!(text, "PAYS {amount} to")?;
                 }
             }
-            line(&mut text, &format!("    {}", output.address));
+            writeln!(text, "    {}", output.address)?;
         }
         let fee = format_amount(network, unsigned.fee()?);
-        line(&mut text, &format!("fee: {fee}"));
+        writeln!(text, "fee: {fee}")?;
         let confirmation = if paid == Amount::ZERO {
             format!("fee {fee}")
         } else {
@@ -55,11 +56,6 @@ impl Review {
         };
         Ok(Self { text, confirmation })
     }
-}
-
-fn line(text: &mut String, line: &str) {
-    // Writing to a string can't fail.
-    let _ = writeln!(text, "{line}");
 }
 
 /// The amount with all decimals, and the currency's symbol.

@@ -8,17 +8,17 @@ use bitcoin::{
 };
 use strongroom_chains::bitcoin::{
     Chain, Destination, Plan,
-    multisig::{Descriptor, PartlySigned, Shape, UnsignedTx, build},
+    multisig::{Descriptor, KeyExpression, PartlySigned, Shape, UnsignedTx, build},
 };
 use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
     wallet::{Coin, OutPoint},
 };
-use strongroom_secrets::{Secret, SecretText};
+use strongroom_secrets::{SealError, Secret, SecretText, hd::Words};
 use tempfile::TempDir;
 
-use super::{OfflineError, OfflineKey, Review};
-use crate::cosigner::CosignerError;
+use super::{Review, open_key, store_key};
+use crate::cosigner::{Cosigner, CosignerError};
 
 const ACCOUNT: &str = "48h/2h/0h/2h";
 const CHANGE: AddressPath = AddressPath { branch: Branch::Change, index: 0 };
@@ -27,16 +27,20 @@ fn passphrase() -> Secret {
     Secret::new(b"correct horse battery staple".to_vec())
 }
 
-fn cosigners() -> Vec<(TempDir, OfflineKey)> {
+fn new_words() -> Words {
+    Words::of(&Secret::random(32)).unwrap()
+}
+
+fn cosigners() -> Vec<(TempDir, Cosigner)> {
     let cosigner = || {
         let directory = TempDir::new().unwrap();
-        let (key, _) = OfflineKey::create(directory.path(), &passphrase()).unwrap();
+        let key = store_key(directory.path(), &passphrase(), &new_words()).unwrap();
         (directory, key)
     };
     vec![cosigner(), cosigner(), cosigner()]
 }
 
-fn wallet(shape: Shape, keys: &[(TempDir, OfflineKey)]) -> Descriptor {
+fn wallet(shape: Shape, keys: &[(TempDir, Cosigner)]) -> Descriptor {
     let expressions = keys.iter().map(|(_, key)| key.expression(ACCOUNT).unwrap()).collect();
     Descriptor::new(shape, 2, expressions).unwrap()
 }
@@ -121,7 +125,7 @@ fn the_same_words_sign_the_same_file_again() {
     let copy = Descriptor::import(&descriptor.export(bitcoin::NetworkKind::Test)).unwrap();
     let offered = PartlySigned::read(unsigned.chain(), &copy, first.as_slice()).unwrap();
     let mut parts = offered.unsigned.partials(first.as_slice()).unwrap();
-    parts.retain(|part| part.place != keys[0].1.place(&descriptor).unwrap());
+    parts.retain(|part| part.place != keys[0].1.place(&descriptor).unwrap().0);
     parts.push(keys[0].1.sign(&offered.unsigned).unwrap());
     assert_eq!(offered.unsigned.psbt_with(&parts).unwrap(), first);
 }
@@ -133,24 +137,43 @@ fn a_key_of_another_wallet_signs_nothing() {
     let unsigned = payment(&descriptor, Some(Destination::P2wpkh([9; 20])));
     let strangers = cosigners();
     let refused = strangers[0].1.sign(&unsigned);
-    assert!(matches!(refused, Err(OfflineError::Cosigner(CosignerError::NotCosigner { .. }))));
+    assert!(matches!(refused, Err(CosignerError::NotCosigner { .. })));
 }
 
 #[test]
 fn the_same_words_restore_the_same_key() {
     let directory = TempDir::new().unwrap();
-    let (key, words) = OfflineKey::create(directory.path(), &passphrase()).unwrap();
-    assert_eq!(words.expose().split(' ').count(), 24);
-    let opened = OfflineKey::open(directory.path(), &passphrase()).unwrap();
+    let words = new_words();
+    let key = store_key(directory.path(), &passphrase(), &words).unwrap();
+    let words = Words::parse(&words.to_text()).unwrap();
+    let opened = open_key(directory.path(), &passphrase()).unwrap();
     let elsewhere = TempDir::new().unwrap();
-    let restored = OfflineKey::restore(elsewhere.path(), &passphrase(), &words).unwrap();
+    let restored = store_key(elsewhere.path(), &passphrase(), &words).unwrap();
     for other in [&opened, &restored] {
         assert_eq!(other.expression(ACCOUNT).unwrap(), key.expression(ACCOUNT).unwrap());
     }
     let wrong = Secret::new(b"another".to_vec());
-    assert!(matches!(OfflineKey::open(directory.path(), &wrong), Err(OfflineError::Seal(_))));
-    let again = OfflineKey::create(directory.path(), &passphrase());
-    assert!(matches!(again, Err(OfflineError::Seal(_))), "a key is never written over");
+    assert!(open_key(directory.path(), &wrong).is_err_and(|error| error.is::<SealError>()));
+    let again = store_key(directory.path(), &passphrase(), &new_words());
+    assert!(matches!(again, Err(SealError::Write(_))), "a key is never written over");
+}
+
+/// BIP 32's test vectors 1 and 2, as the crate `slip-10` 0.4.1 has them (Apache-2.0 or MIT). Each row has a seed, a
+/// path, the chain code and the public key.
+#[test]
+fn keys_derived_from_a_seed_match_bip_32() {
+    let rows = include_str!("bip32-vectors.txt");
+    assert_eq!(rows.lines().count(), 10);
+    for row in rows.lines() {
+        let [seed, path, chain_code, public] =
+            row.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        let cosigner = Cosigner::of(Secret::new(hex::decode(seed).unwrap()));
+        let KeyExpression::Extended { xpub, .. } = cosigner.expression(path).unwrap() else {
+            panic!("{row}")
+        };
+        assert_eq!(xpub.chain_code.to_string(), chain_code, "{row}");
+        assert_eq!(xpub.public_key.to_string(), public, "{row}");
+    }
 }
 
 /// Derives accounts from BIP 39's published test words, whose fingerprint is well known.
@@ -158,9 +181,9 @@ fn the_same_words_restore_the_same_key() {
 fn accounts_are_derived_like_in_other_wallets() {
     let directory = TempDir::new().unwrap();
     let words = format!("{} about", ["abandon"; 11].join(" "));
-    let words = SecretText::new(words);
-    let key = OfflineKey::restore(directory.path(), &passphrase(), &words).unwrap();
-    assert_eq!(key.fingerprint().to_string(), "73c5da0a");
+    let words = Words::parse(&SecretText::new(words)).unwrap();
+    let key = store_key(directory.path(), &passphrase(), &words).unwrap();
+    assert_eq!(key.fingerprint().unwrap().to_string(), "73c5da0a");
     let expression = key.expression("84h/0h/0h").unwrap().to_string();
     // BIP 84's account 0. Its published `zpub` has the same key with other version bytes.
     let zpub = "zpub6rFR7y4Q2AijBEqTUquhVz398htDFrtymD9xYYfG1m4wAcvPhXNfE3EfH1r1ADqtfSdVCToUG868RvUUkgDKf31mGDtKsAYz2oz2AGutZYs";
@@ -171,10 +194,7 @@ fn accounts_are_derived_like_in_other_wallets() {
         format!("[73c5da0a/84h/0h/0h]{}", bitcoin::base58::encode_check(&bytes))
     );
     for path in ["", "m", "x", "48h//2", "2147483648"] {
-        assert!(
-            matches!(key.expression(path), Err(OfflineError::Cosigner(CosignerError::Path { .. }))),
-            "{path}"
-        );
+        assert!(matches!(key.expression(path), Err(CosignerError::Path { .. })), "{path}");
     }
 }
 

@@ -11,14 +11,15 @@ use std::{
 use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, KeyId, Refusal, Rule, SignerId,
-    protocol::{Reply, Sealed, Work},
+    key::Protocol,
+    protocol::{PrivateMessage, Reply, Work},
 };
 use strongroom_secrets::{Secret, sync_directory};
 
 use super::{
-    OrderError, Signer,
+    OrderError, Signer, corrupt,
     messages::{SessionContext, unique_session_id},
-    refuse,
+    refuse, unavailable,
 };
 use crate::{
     evidence::Evidence,
@@ -46,7 +47,7 @@ pub(super) struct Ceremonies {
 struct RunningCeremony {
     round: Option<Box<dyn Round>>,
     /// This signer's broadcast and private messages of each round.
-    sent: Vec<(Bytes, Vec<Sealed>)>,
+    sent: Vec<(Bytes, Vec<PrivateMessage>)>,
     /// The new share, until it is on disk.
     unstored: Option<Arc<dyn KeyShare>>,
 }
@@ -128,20 +129,17 @@ impl Signer {
         &self,
         key: KeyId,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
     ) -> Result<Reply, OrderError> {
         let position =
             if round == 1 { Evidence::of_ceremony_start } else { Evidence::of_ceremony_rounds };
         let (ceremony, own_id) = self.approved_ceremony(key, position)?;
         let plan = &ceremony.plan;
-        let Some(protocol) = threshold::protocol(plan.protocol) else {
-            let reason = format!("this signer has no threshold protocol {}", plan.protocol.name());
-            return refuse(Rule::SignerProtocol, reason);
-        };
+        let protocol = threshold_protocol(plan.protocol)?;
         let task = CeremonyTask {
             work: Work::Ceremony { key },
             protocol,
-            share_name: ShareName { key: key.0, signer: self.id.0, epoch: 1 },
+            share_name: self.share_name(key, 1),
             holders: (1..).zip(plan.participants.iter().copied()).collect(),
             rounds: ceremony.rounds.clone(),
         };
@@ -171,7 +169,7 @@ impl Signer {
         &self,
         task: &CeremonyTask,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
         start: impl FnOnce() -> Result<(Box<dyn Round>, Output), OrderError>,
     ) -> Result<CeremonyProgress, OrderError> {
         let ceremony = self.ceremonies().get(task.work);
@@ -181,7 +179,7 @@ impl Signer {
         let sent = index.and_then(|index| ceremony.sent.get(index));
         // Other participants may already have the first messages, and new ones wouldn't match them.
         if let Some((message, private_messages)) = sent.cloned() {
-            return Ok(CeremonyProgress::Sent(Box::new(Reply::Spoke {
+            return Ok(CeremonyProgress::Sent(Box::new(Reply::Stepped {
                 message,
                 private_messages,
             })));
@@ -229,12 +227,10 @@ impl Signer {
                 let message = Bytes(broadcast);
                 ceremony.round = Some(next);
                 ceremony.sent.push((message.clone(), private_messages.clone()));
-                Ok(CeremonyProgress::Sent(Box::new(Reply::Spoke { message, private_messages })))
+                Ok(CeremonyProgress::Sent(Box::new(Reply::Stepped { message, private_messages })))
             }
             RoundOutcome::NewShare(share) => self.store(task, &mut ceremony, share),
-            RoundOutcome::PartialSignatures(_) => {
-                Err(OrderError::Corrupt("a ceremony ended with signatures".to_owned(), None))
-            }
+            RoundOutcome::PartialSignatures(_) => Err(corrupt("a ceremony ended with signatures")),
         }
     }
 
@@ -245,7 +241,7 @@ impl Signer {
         ceremony: &mut RunningCeremony,
         previous: Box<dyn Round>,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
     ) -> Result<RoundOutcome, OrderError> {
         let messages = self.ceremony_messages(task, round.saturating_sub(1), encrypted, &*previous);
         let (broadcasts, private_messages) = match messages {
@@ -272,8 +268,7 @@ impl Signer {
             return Err(from_abandoned_log(task.share_name.epoch));
         }
         // After a crash the file's name may not be on disk yet.
-        sync_directory(&self.directory)
-            .map_err(|error| OrderError::Unavailable(error.to_string()))?;
+        sync_directory(&self.directory).map_err(unavailable)?;
         let share =
             task.share_name.load(&self.sealer, &self.directory, task.protocol.protocol())?;
         Ok(Some(share))
@@ -291,7 +286,7 @@ impl Signer {
         if let Err(error) = task.share_name.store(&self.sealer, &self.directory, protocol, &*share)
         {
             ceremony.unstored = Some(share);
-            return Err(OrderError::Unavailable(error.to_string()));
+            return Err(unavailable(error));
         }
         ceremony.unstored = None;
         Ok(CeremonyProgress::Share(share))
@@ -303,7 +298,7 @@ impl Signer {
         &self,
         task: &CeremonyTask,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
         waiting: &dyn Round,
     ) -> Result<(ByParticipant<Vec<u8>>, ByParticipant<Secret>), OrderError> {
         let expected = waiting.expected_senders();
@@ -325,6 +320,14 @@ impl Signer {
             Err(error) => refuse(Rule::SignerProtocol, error.to_string()),
         }
     }
+}
+
+/// Refuses a protocol that this signer was built without.
+pub(super) fn threshold_protocol(
+    protocol: Protocol,
+) -> Result<&'static dyn ThresholdProtocol, Refusal> {
+    let reason = || format!("this signer has no threshold protocol {}", protocol.name());
+    threshold::protocol(protocol).ok_or_else(|| Refusal::new(Rule::SignerProtocol, reason()))
 }
 
 /// There is a share of this epoch, although this signer hasn't begun the ceremony according to the
@@ -370,7 +373,7 @@ mod tests {
     use uuid::Uuid;
 
     use super::CeremonyTask;
-    use crate::{dkls::Dkls23, threshold::harness::name};
+    use crate::{dkls::Dkls23, threshold::tests::harness::name};
 
     #[test]
     fn a_repeated_ceremony_encrypts_for_another_session() {

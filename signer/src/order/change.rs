@@ -7,28 +7,28 @@
 use strongroom_domain::{
     Bytes, KeyId, LogId, Refusal, Rule,
     key::{ActiveKey, Change, EpochConfirmed},
-    protocol::{Reply, Sealed, Work},
+    protocol::{PrivateMessage, Reply, Work},
     statement,
 };
 
 use super::{
     OrderError, Signer,
-    ceremony_rounds::{CeremonyProgress, CeremonyTask, NO_SESSION, ceremony_error},
+    ceremony_rounds::{
+        CeremonyProgress, CeremonyTask, NO_SESSION, ceremony_error, threshold_protocol,
+    },
+    logged_key,
     messages::unique_session_id,
     refuse,
 };
-use crate::{
-    shares::ShareName,
-    threshold::{self, CeremonyInput, CeremonyPlan, KeyShare, Output, Round},
-};
+use crate::threshold::{CeremonyInput, CeremonyPlan, KeyShare, Output, Round};
 
 /// A change of shares in which this signer takes part.
-pub(super) struct OwnChange {
+struct OwnChange {
     log: LogId,
-    pub(super) active: ActiveKey,
-    pub(super) change: Change,
+    active: ActiveKey,
+    change: Change,
     /// This signer's number after the change.
-    pub(super) holder: u16,
+    holder: u16,
 }
 
 impl OwnChange {
@@ -64,20 +64,14 @@ impl Signer {
         key: KeyId,
         epoch: u32,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
     ) -> Result<Reply, OrderError> {
         let own_change = self.approved_change(key, epoch, round)?;
-        let Some(protocol) = threshold::protocol(own_change.active.plan.protocol) else {
-            let name = own_change.active.plan.protocol.name();
-            return refuse(
-                Rule::SignerProtocol,
-                format!("this signer has no threshold protocol {name}"),
-            );
-        };
+        let protocol = threshold_protocol(own_change.active.plan.protocol)?;
         let task = CeremonyTask {
             work: own_change.work(),
             protocol,
-            share_name: ShareName { key: key.0, signer: self.id.0, epoch },
+            share_name: self.share_name(key, epoch),
             holders: own_change.change.holders.clone(),
             rounds: own_change.change.rounds.clone(),
         };
@@ -106,9 +100,7 @@ impl Signer {
             return start(CeremonyInput::Share(&share));
         }
         if plan.helpers.is_empty() {
-            let name = ShareName { epoch: own_change.active.epoch, ..task.share_name };
-            let restored_share = self.restored_share(own_change, name)?;
-            let signing_share = restored_share.secret();
+            let signing_share = &self.restored_scalar(&own_change.active)?;
             return start(CeremonyInput::Restored { public_key_package, signing_share });
         }
         start(CeremonyInput::Joining { public_key_package })
@@ -122,11 +114,9 @@ impl Signer {
         // Written to disk first, so that the log can't differ after a crash.
         follower.commit()?;
         let state = follower.audited()?.state();
-        let Some(logged_key) = state.keys.get(&key) else {
-            return refuse(Rule::SignerLogBehind, "this signer's log doesn't contain that key");
-        };
+
         let key_refusal = |refusal: Refusal| Refusal::new(Rule::SignerKey, refusal.reason);
-        let active = logged_key.existing().map_err(key_refusal)?;
+        let active = logged_key(state, key)?.existing().map_err(key_refusal)?;
         if active.epochs_asked < epoch {
             return refuse(Rule::SignerLogBehind, "this signer's log doesn't contain that change");
         }
@@ -157,7 +147,7 @@ impl Signer {
             &public_key,
             &public_package,
         );
-        let signature = Bytes(self.identity.sign_statement(text.as_bytes()).to_vec());
+        let signature = self.identity.sign_text(&text);
         let signer = self.id;
         let confirmed = EpochConfirmed { signer, epoch, public_key, public_package, signature };
         Reply::EpochConfirmed { confirmed }

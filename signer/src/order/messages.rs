@@ -7,12 +7,12 @@ use sha2::{Digest, Sha256};
 use strongroom_domain::{
     Bytes, Rule, SignerId,
     key::Protocol,
-    protocol::{Sealed, Work},
+    protocol::{PrivateMessage, Work},
 };
 use strongroom_secrets::Secret;
 use uuid::Uuid;
 
-use super::{OrderError, Signer, refuse};
+use super::{OrderError, Signer, refuse, unavailable};
 use crate::{sealing::MessageContext, threshold::ByParticipant};
 
 const DOMAIN: &[u8] = b"strongroom/work-session/v1\0";
@@ -96,7 +96,7 @@ impl Signer {
         context: &SessionContext<'_>,
         round: u16,
         messages: &ByParticipant<Secret>,
-    ) -> Result<Vec<Sealed>, OrderError> {
+    ) -> Result<Vec<PrivateMessage>, OrderError> {
         let purpose = context.purpose();
         let mut encrypted = Vec::with_capacity(messages.len());
         for (number, message) in messages {
@@ -112,8 +112,8 @@ impl Signer {
             };
             let public = self.sealing_key(receiver)?;
             let bytes = self.identity.sealing().seal(&public, &binding, message);
-            let bytes = bytes.map_err(|error| OrderError::Unavailable(error.to_string()))?;
-            encrypted.push(Sealed { sender: self.id, receiver, sealed: Bytes(bytes) });
+            let bytes = bytes.map_err(unavailable)?;
+            encrypted.push(PrivateMessage { sender: self.id, receiver, ciphertext: Bytes(bytes) });
         }
         Ok(encrypted)
     }
@@ -123,11 +123,11 @@ impl Signer {
         &self,
         context: &SessionContext<'_>,
         round: u16,
-        encrypted: &[Sealed],
+        encrypted: &[PrivateMessage],
     ) -> Result<ByParticipant<Secret>, OrderError> {
         let purpose = context.purpose();
         let mut decrypted = ByParticipant::new();
-        for Sealed { sender, receiver, sealed } in encrypted {
+        for PrivateMessage { sender, receiver, ciphertext } in encrypted {
             let Some(number) = context.number(*sender).filter(|_| *receiver == self.id) else {
                 let reason =
                     "a message's sender is not a holder, or this signer isn't its receiver";
@@ -141,10 +141,11 @@ impl Signer {
                 receiver: self.id.0,
             };
             let public = self.sealing_key(*sender)?;
-            let message = match self.identity.sealing().open(&public, &binding, sealed.as_slice()) {
-                Ok(message) => message,
-                Err(error) => return refuse(Rule::SignerProtocol, error.to_string()),
-            };
+            let message =
+                match self.identity.sealing().open(&public, &binding, ciphertext.as_slice()) {
+                    Ok(message) => message,
+                    Err(error) => return refuse(Rule::SignerProtocol, error.to_string()),
+                };
             if decrypted.insert(number, message).is_some() {
                 return refuse(Rule::SignerProtocol, "a signer sent two messages");
             }

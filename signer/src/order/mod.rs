@@ -5,7 +5,7 @@
 mod ceremony;
 mod ceremony_rounds;
 mod change;
-mod cosigning;
+mod device;
 mod messages;
 mod multisig;
 mod old_shares;
@@ -14,39 +14,40 @@ mod report;
 mod restoring;
 mod signing;
 mod signing_sessions;
-mod token;
-mod vault;
+
 mod visit;
 mod witness;
 
-pub(crate) use cosigning::is_signature_logged;
+pub(crate) use multisig::is_signature_logged;
 pub use visit::{VisitError, Visitors};
 
 use std::{
+    fmt::Display,
     path::PathBuf,
     sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard},
 };
 
 use strongroom_domain::{
-    Bytes, Refusal, Rule, SignerId, Timestamp,
+    Bytes, KeyId, Refusal, Rule, SignerId, State, Timestamp, TransferId,
+    key::Key,
     policy::Label,
-    protocol::{LogEntry, Order, Reply, Sealed, SignedHead, SignerBroadcast, Work},
+    protocol::{LogEntry, Order, PrivateMessage, Reply, SignedHead, SignerBroadcast, Work},
     signer::ProgramReport,
+    transfer::Transfer,
 };
-use strongroom_keystore::pkcs11::{TimedToken, TokenError};
+use strongroom_keystore::pkcs11::TimedToken;
 use strongroom_ledger::TreeHead;
-use strongroom_secrets::Sealer;
+use strongroom_secrets::{Sealer, own_program};
 use strongroom_vault_client::Vault;
 
 use crate::{
     consumption::{AbstainError, Consumptions},
-    follower::{FollowError, Follower, JournalState, Pinned},
+    follower::{FollowError, Follower, JournalState},
     identity::Identity,
     journal::JournalError,
     log_copy::LogCopyError,
-    program::{OwnProgramError, own_program},
     resumption,
-    shares::ShareError,
+    shares::{ShareError, ShareName},
     snapshot,
 };
 
@@ -75,7 +76,7 @@ struct RoundMessages<'a> {
     session: &'a Bytes,
     round: u16,
     broadcasts: &'a [SignerBroadcast],
-    encrypted: &'a [Sealed],
+    encrypted: &'a [PrivateMessage],
 }
 
 /// A running signer.
@@ -124,7 +125,7 @@ pub enum StartError {
     #[error(transparent)]
     Follow(#[from] FollowError),
     #[error(transparent)]
-    Program(#[from] OwnProgramError),
+    Program(#[from] std::io::Error),
 }
 
 impl Signer {
@@ -133,13 +134,11 @@ impl Signer {
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, token, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
-        let program = own_program()?;
+        let program = strongroom_domain::Digest(own_program()?.into());
         let opened_at = clock();
         let consumptions = Consumptions::open(&directory.join("journal"))?;
         let mut consumptions = consumptions.compact(opened_at, MIN_UNNEEDED_RECORDS)?;
-        let identity_key = identity.identity_key();
-        let witness_key = identity.witness_key();
-        let pinned = Pinned { genesis, signer: id, identity_key, witness_key };
+        let pinned = identity.pinned(genesis);
         let copy_path = directory.join("log.jsonl");
         // Removes entries that a resumption of the log gave up, if a crash prevented that before.
         if let Some(certificate) = consumptions.resumed() {
@@ -207,7 +206,7 @@ impl Signer {
             }
             Order::BeginCeremony { key } => self.begin_ceremony(key),
             Order::Abstain { transfer } => self.abstain(transfer),
-            Order::SignAlone { transfer, attempt } => self.sign_by_itself(transfer, attempt),
+            Order::SignAlone { transfer, attempt } => self.sign_alone(transfer, attempt),
             Order::Probe { key } => self.probe(key),
             Order::Step { work, session, round, broadcasts, private_messages } => {
                 let broadcasts = broadcasts.as_slice();
@@ -263,6 +262,7 @@ impl Signer {
             signed_head,
             now: self.now(),
             version: env!("CARGO_PKG_VERSION").to_owned(),
+            edition: strongroom_domain::charter::NEWEST_EDITION,
             free_bytes: strongroom_secrets::free_disk_bytes(&self.directory),
             report,
         }
@@ -292,6 +292,10 @@ impl Signer {
         Ok(self.status(None))
     }
 
+    const fn share_name(&self, key: KeyId, epoch: u32) -> ShareName {
+        ShareName { key: key.0, signer: self.id.0, epoch }
+    }
+
     fn now(&self) -> Timestamp {
         (self.clock)()
     }
@@ -300,7 +304,7 @@ impl Signer {
     /// would be lost if the share couldn't be stored.
     fn require_encryption(&self) -> Result<(), OrderError> {
         let sealed = self.sealer.seal("strongroom/probe", b"");
-        sealed.map(drop).map_err(|error| OrderError::Unavailable(error.to_string()))
+        sealed.map(drop).map_err(unavailable)
     }
 
     fn follower(&self) -> RwLockReadGuard<'_, Follower> {
@@ -348,6 +352,38 @@ fn refuse<T>(rule: Rule, reason: impl Into<String>) -> Result<T, OrderError> {
     Err(OrderError::Refused(Refusal::new(rule, reason)))
 }
 
+fn unavailable(reason: impl Display) -> OrderError {
+    OrderError::Unavailable(reason.to_string())
+}
+
+/// A fault that is proven against nobody.
+fn corrupt(reason: impl Display) -> OrderError {
+    OrderError::Corrupt(reason.to_string(), None)
+}
+
+/// Each signature is verified before it is returned.
+fn invalid_signature(error: impl Display) -> OrderError {
+    corrupt(format!("this signer's own signature is invalid: {error}"))
+}
+
+fn raw_signature(signature: &Bytes) -> Result<[u8; 64], OrderError> {
+    signature.array().ok_or_else(|| invalid_signature("it doesn't have 64 bytes"))
+}
+
+fn logged_key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
+    let reason = "this signer's log doesn't contain that key";
+    state.keys.get(&key).ok_or_else(|| Refusal::new(Rule::SignerLogBehind, reason))
+}
+
+fn logged_transfer(state: &State, transfer: TransferId) -> Result<&Transfer, Refusal> {
+    let reason = "this signer's log doesn't contain that transfer";
+    state.transfers.get(&transfer).ok_or_else(|| Refusal::new(Rule::SignerLogBehind, reason))
+}
+
+fn not_a_participant() -> Refusal {
+    Refusal::new(Rule::SignerNotInSet, "this signer is not a participant of that key")
+}
+
 impl From<Refusal> for OrderError {
     fn from(refusal: Refusal) -> Self {
         Self::Refused(refusal)
@@ -358,9 +394,8 @@ impl From<FollowError> for OrderError {
     fn from(error: FollowError) -> Self {
         match error {
             FollowError::Refused(refusal) => Self::Refused(refusal),
-            FollowError::Copy(error) => Self::Corrupt(error.to_string(), None),
-            FollowError::Shorter { .. } | FollowError::Snapshot(_) => {
-                Self::Corrupt(error.to_string(), None)
+            FollowError::Copy(_) | FollowError::Shorter { .. } | FollowError::Snapshot(_) => {
+                corrupt(error)
             }
             FollowError::Halted(reason) => Self::Corrupt(reason, None),
         }
@@ -391,32 +426,6 @@ impl From<AbstainError> for OrderError {
         match error {
             AbstainError::Refused(refusal) => Self::Refused(refusal),
             AbstainError::Journal(error) => Self::Unavailable(error.to_string()),
-        }
-    }
-}
-
-impl From<TokenError> for OrderError {
-    fn from(error: TokenError) -> Self {
-        let reason = error.to_string();
-        match error {
-            TokenError::KeyMissing { .. }
-            | TokenError::SeveralKeys { .. }
-            | TokenError::KeyUnfit { .. }
-            | TokenError::NoWrappingKey { .. }
-            | TokenError::SeveralWrappingKeys { .. }
-            | TokenError::Unopened { .. }
-            | TokenError::SealedByOther { .. }
-            | TokenError::WrongSignature { .. } => Self::Corrupt(reason, None),
-            TokenError::PinFile(_)
-            | TokenError::Module { .. }
-            | TokenError::SecondToken
-            | TokenError::NoToken { .. }
-            | TokenError::SeveralTokens { .. }
-            | TokenError::PinRefused
-            | TokenError::TokenUnavailable { .. }
-            | TokenError::KeyExists { .. }
-            | TokenError::WrappingKeyExists { .. }
-            | TokenError::Token { .. } => Self::Unavailable(reason),
         }
     }
 }

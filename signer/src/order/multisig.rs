@@ -5,22 +5,26 @@
 
 use strongroom_chains::{
     Sender, TokenPublic,
+    bitcoin::Chain,
     bitcoin::multisig::{KeyExpression, Partial, Payload, Places, Shape, UnsignedTx, shape_of},
-    spend_proof::verify_cosigner,
+    spend_proof::{digest, verify_cosigner},
 };
 use strongroom_domain::{
-    Bytes, KeyId, Rule,
+    Bytes, KeyId, Refusal, Rule, SignerId,
     key::{ActiveKey, Ceremony, Key},
     protocol::Reply,
+    transfer::Attempts,
 };
 use strongroom_keystore::pkcs11::{KeyKind, TokenKey};
 
-use super::{OrderError, Signer, refuse};
-use crate::{
-    cosigner::{Cosigner, CosignerError},
-    evidence::Evidence,
-    shares::ShareName,
+use super::{
+    OrderError, Signer, corrupt, device::challenge, invalid_signature, raw_signature, refuse,
+    unavailable,
 };
+use crate::{check::Checked, cosigner::Cosigner, evidence::Evidence};
+
+/// A cosigner's key never changes, so the epoch in the name of its file stays the same.
+const SEED_EPOCH: u32 = 1;
 
 /// The derivation path of a signer's account for a key (BIP 48). An offline signer has one seed for
 /// all its keys. The coin type doesn't matter, but other wallet software expects one.
@@ -37,7 +41,7 @@ fn account_path(key: KeyId, shape: Shape) -> String {
 /// This signer's key for a multisig wallet.
 enum OwnKey {
     Token(TokenKey),
-    File(Box<Cosigner>),
+    File(Cosigner),
 }
 
 impl Signer {
@@ -63,7 +67,7 @@ impl Signer {
             1 => {
                 self.require_encryption()?;
                 let message = Bytes(self.own_expression(key, shape)?.to_string().into_bytes());
-                Ok(Reply::Spoke { message, private_messages: Vec::new() })
+                Ok(Reply::Stepped { message, private_messages: Vec::new() })
             }
             2 => self.confirm_descriptor(key, shape, &ceremony),
             _ => refuse(Rule::SignerProtocol, format!("a multisig ceremony has no round {round}")),
@@ -80,21 +84,18 @@ impl Signer {
             return refuse(Rule::SignerLogBehind, "the first round is not complete in the log");
         };
         let places = Places::of(&ceremony.plan, published, &ceremony.cosigners);
-        let places = match places {
-            Ok(places) => places,
-            Err(error) => return refuse(Rule::CeremonyPlan, error.to_string()),
-        };
+        let places = places.map_err(|error| Refusal::new(Rule::CeremonyPlan, error.to_string()))?;
         // A new seed would differ from the published key.
-        if !self.uses_token(key, shape) && !self.seed_name(key).path(&self.directory).exists() {
+        if !self.uses_token(key, shape) && !self.has_seed(key) {
             let reason = "this signer published a key in its token, but no token is configured";
-            return Err(OrderError::Unavailable(reason.to_owned()));
+            return Err(unavailable(reason));
         }
         let own_key = self.own_expression(key, shape)?;
         let logged =
             places.signers.get(&self.id).and_then(|index| places.descriptor.keys().get(*index));
         if logged != Some(&own_key) {
-            let reason = "the log contains another key than this signer published".to_owned();
-            return Err(OrderError::Corrupt(reason, None));
+            let reason = "the log contains another key than this signer published";
+            return Err(corrupt(reason));
         }
         let descriptor = places.descriptor.to_string().into_bytes();
         self.confirm_key(key, Bytes::default(), Bytes(descriptor))
@@ -105,14 +106,10 @@ impl Signer {
     fn own_expression(&self, key: KeyId, shape: Shape) -> Result<KeyExpression, OrderError> {
         if self.uses_token(key, shape) {
             let token_key = self.generate_in_token(key, KeyKind::Secp256k1)?;
-            let invalid_key = |reason: &str| OrderError::Corrupt(reason.to_owned(), None);
-            let point = token_key.public.to_bytes().array::<33>();
-            let point =
-                point.ok_or_else(|| invalid_key("the token's key doesn't have 33 bytes"))?;
-            let parsed = hex::encode(point).parse();
-            return parsed.map_err(|_| invalid_key("the token's key is not a point"));
+            let point = hex::encode(token_key.public.to_bytes().as_slice());
+            return point.parse().map_err(|_| corrupt("the token's key is not a point"));
         }
-        let name = self.seed_name(key);
+        let name = self.share_name(key, SEED_EPOCH);
         let offline_seed = self.identity.seed();
         let cosigner = Cosigner::create_or_load(&self.sealer, &self.directory, name, offline_seed)?;
         cosigner.expression(&account_path(key, shape)).map_err(corrupt)
@@ -121,24 +118,18 @@ impl Signer {
     /// Whether this signer's key is in its token. A key in a file stays there, even if a token is
     /// configured later.
     fn uses_token(&self, key: KeyId, shape: Shape) -> bool {
-        match shape {
-            Shape::P2wsh => {
-                self.token.is_some() && !self.seed_name(key).path(&self.directory).exists()
-            }
-            Shape::P2tr => false,
-        }
+        shape == Shape::P2wsh && self.token.is_some() && !self.has_seed(key)
     }
 
-    /// The name of the file with this signer's key. The key never changes, so its epoch stays 1.
-    const fn seed_name(&self, key: KeyId) -> ShareName {
-        ShareName { key: key.0, signer: self.id.0, epoch: 1 }
+    fn has_seed(&self, key: KeyId) -> bool {
+        self.share_name(key, SEED_EPOCH).path(&self.directory).exists()
     }
 
     /// This signer's place in the descriptor, and its key.
     fn own_key(&self, key: KeyId, places: &Places) -> Result<(usize, OwnKey), OrderError> {
-        let Some(place) = places.signers.get(&self.id).copied() else {
-            return refuse(Rule::SignerNotInSet, "this signer is not a cosigner of that key");
-        };
+        let not_a_cosigner =
+            || Refusal::new(Rule::SignerNotInSet, "this signer is not a cosigner of that key");
+        let place = *places.signers.get(&self.id).ok_or_else(not_a_cosigner)?;
         match places.descriptor.keys().get(place) {
             Some(KeyExpression::Fixed(point)) => {
                 let public = TokenPublic::Secp256k1(point.serialize());
@@ -146,60 +137,67 @@ impl Signer {
             }
             Some(KeyExpression::Extended { .. }) => {
                 let folder = &self.directory;
-                let name = self.seed_name(key);
+                let name = self.share_name(key, SEED_EPOCH);
                 // A machine that was made again from its seed words has no file yet.
                 let cosigner = match self.identity.seed() {
                     Some(seed) => Cosigner::create_or_load(&self.sealer, folder, name, Some(seed))?,
                     None => Cosigner::load(&self.sealer, folder, name)?,
                 };
-                Ok((place, OwnKey::File(Box::new(cosigner))))
+                Ok((place, OwnKey::File(cosigner)))
             }
-            None => refuse(Rule::SignerNotInSet, "this signer is not a cosigner of that key"),
+            None => Err(not_a_cosigner().into()),
         }
     }
 
     /// Checks that this signer can use its key now.
-    pub(super) fn probe_cosigner(
-        &self,
-        key: KeyId,
-        active: &ActiveKey,
-    ) -> Result<Reply, OrderError> {
-        match self.own_key(key, &places(active)?)? {
-            (_, OwnKey::Token(key)) => self.probe_token(key),
-            // `own_key` has just opened the file.
-            (_, OwnKey::File(_)) => Ok(Reply::Usable),
+    pub(super) fn probe_cosigner(&self, active: &ActiveKey) -> Result<(), OrderError> {
+        let key = active.plan.key;
+        // For a key in a file, it is enough that `own_key` opens it.
+        if let (_, OwnKey::Token(token_key)) =
+            self.own_key(key, &Places::of_key(active).map_err(corrupt)?)?
+        {
+            self.sign_in_token(token_key, challenge(key))?;
         }
+        Ok(())
+    }
+
+    /// Signs an attempt that is recorded as consumed.
+    pub(super) fn cosign_payment(&self, checked: &Checked) -> Result<Reply, OrderError> {
+        let chain = Chain::of(checked.network).ok();
+        let unsigned =
+            chain.and_then(|chain| UnsignedTx::parse(chain, checked.bytes.as_slice()).ok());
+        let Some(unsigned) = unsigned else {
+            let reason = "this is not a transaction of a multisig wallet";
+            return refuse(Rule::SignerIntentMismatch, reason);
+        };
+        self.sign_multisig(&checked.active, &unsigned)
     }
 
     /// Signs each input, and verifies the signatures.
-    pub(super) fn sign_multisig(
+    fn sign_multisig(
         &self,
-        key: KeyId,
         active: &ActiveKey,
         unsigned: &UnsignedTx,
-    ) -> Result<Vec<Bytes>, OrderError> {
-        let places = places(active)?;
+    ) -> Result<Reply, OrderError> {
+        let places = Places::of_key(active).map_err(corrupt)?;
         if *unsigned.descriptor() != places.descriptor {
             let reason = "the transaction spends UTXOs of another wallet";
             return refuse(Rule::SignerIntentMismatch, reason);
         }
-        let (place, own_key) = self.own_key(key, &places)?;
-        let payloads: Vec<Payload> = unsigned.payloads(place);
+        let (place, own_key) = self.own_key(active.plan.key, &places)?;
         let signatures = match own_key {
-            OwnKey::File(cosigner) => {
-                cosigner.sign(&places.descriptor, &payloads).map_err(corrupt)?
-            }
+            OwnKey::File(cosigner) => cosigner.sign(unsigned).map_err(corrupt)?.signatures,
             OwnKey::Token(key) => {
-                let digests: Vec<[u8; 32]> =
-                    payloads.iter().map(|payload| payload.digest).collect();
-                self.sign_digests(key, digests)?
+                let sign = |payload: &Payload| {
+                    raw_signature(&self.sign_in_token(key.clone(), payload.digest.to_vec())?)
+                };
+                unsigned.payloads(place).iter().map(sign).collect::<Result<_, _>>()?
             }
         };
         let partial = Partial { place, signatures };
-        unsigned
-            .check_partial(&partial)
-            .map_err(|error| OrderError::Corrupt(invalid_signature(&error), None))?;
-        Ok(partial.signatures.iter().map(|signature| Bytes(signature.to_vec())).collect())
+        unsigned.check_partial(&partial).map_err(invalid_signature)?;
+        let signatures = partial.signatures.iter().map(|signature| Bytes(signature.to_vec()));
+        Ok(Reply::Signatures { signatures: signatures.collect() })
     }
 
     /// This signer's signature of a text, which its wallet signs as a message (BIP 322).
@@ -208,10 +206,7 @@ impl Signer {
         sender: Sender<'_>,
         text: &str,
     ) -> Result<Reply, OrderError> {
-        let unsigned = UnsignedTx::of_message(sender, text)
-            .map_err(|error| OrderError::Corrupt(error.to_string(), None))?;
-        let signatures = self.sign_multisig(sender.key.plan.key, sender.key, &unsigned)?;
-        Ok(Reply::Signatures { signatures })
+        self.sign_multisig(sender.key, &UnsignedTx::of_message(sender, text).map_err(corrupt)?)
     }
 
     /// This signer's part of a spend proof.
@@ -219,55 +214,28 @@ impl Signer {
         &self,
         active: &ActiveKey,
         statement: &str,
-        digest: [u8; 32],
     ) -> Result<Reply, OrderError> {
-        let key = active.plan.key;
         let epoch = active.epoch;
-        let places = places(active)?;
-        let (place, own_key) = self.own_key(key, &places)?;
+        let digest = digest(statement);
+        let places = Places::of_key(active).map_err(corrupt)?;
+        let (place, own_key) = self.own_key(active.plan.key, &places)?;
         let signature = match own_key {
             OwnKey::File(cosigner) => {
-                cosigner.prove(&places.descriptor, epoch, digest).map_err(corrupt)?
+                Bytes(cosigner.prove(&places.descriptor, epoch, digest).map_err(corrupt)?.to_vec())
             }
-            OwnKey::Token(key) => {
-                let signed = self.sign_digests(key, vec![digest])?;
-                signed.into_iter().next().ok_or_else(|| {
-                    OrderError::Unavailable("the token returned no signature".to_owned())
-                })?
-            }
+            OwnKey::Token(key) => self.sign_in_token(key, digest.to_vec())?,
         };
-        let signature = Bytes(signature.to_vec());
-        match verify_cosigner(&places.descriptor, place, epoch, statement, &signature) {
-            Ok(()) => Ok(Reply::Signatures { signatures: vec![signature] }),
-            Err(error) => Err(OrderError::Corrupt(invalid_signature(&error), None)),
-        }
-    }
-
-    fn sign_digests(
-        &self,
-        key: TokenKey,
-        digests: Vec<[u8; 32]>,
-    ) -> Result<Vec<[u8; 64]>, OrderError> {
-        let signed = self.token()?.run(move |token| {
-            digests.iter().map(|digest| token.sign(&key, digest)).collect::<Result<Vec<_>, _>>()
-        });
-        let signatures =
-            signed?.into_iter().map(<[u8; 64]>::try_from).collect::<Result<Vec<_>, _>>();
-        signatures.map_err(|_| {
-            OrderError::Corrupt("the token's signature doesn't have 64 bytes".to_owned(), None)
-        })
+        verify_cosigner(&places.descriptor, place, epoch, statement, &signature)
+            .map_err(invalid_signature)?;
+        Ok(Reply::Signatures { signatures: vec![signature] })
     }
 }
 
-fn places(active: &ActiveKey) -> Result<Places, OrderError> {
-    Places::of_key(active).map_err(|error| OrderError::Corrupt(error.to_string(), None))
-}
-
-#[expect(clippy::needless_pass_by_value, reason = "an error to be mapped comes by value")]
-fn corrupt(error: CosignerError) -> OrderError {
-    OrderError::Corrupt(error.to_string(), None)
-}
-
-fn invalid_signature(error: &dyn std::fmt::Display) -> String {
-    format!("this signer's own signature is invalid: {error}")
+/// Whether the log has this cosigner's signatures of the current transaction.
+pub(crate) fn is_signature_logged(key: &ActiveKey, attempts: &Attempts, signer: SignerId) -> bool {
+    let places = Places::of_key(key).ok();
+    // The descriptor counts cosigners from 0, and the log from 1.
+    let place = places.and_then(|places| places.signers.get(&signer)?.checked_add(1));
+    let place = place.and_then(|place| u16::try_from(place).ok());
+    place.is_some_and(|place| attempts.partials.contains_key(&place))
 }

@@ -10,7 +10,7 @@ use strongroom_domain::{
 };
 
 use super::{Signer, restoring::is_restored_to};
-use crate::{follower::Follower, shares::ShareName};
+use crate::follower::Follower;
 
 /// The epochs of shares that this signer should not have any more.
 fn unneeded_epochs(active: &ActiveKey, is_holder: bool, is_proven: bool) -> BTreeSet<u32> {
@@ -51,9 +51,7 @@ impl Signer {
 
     fn destroy_share(&self, key: KeyId, epoch: u32) {
         self.sessions().forget_share(key, epoch);
-        let name = ShareName { key: key.0, signer: self.id.0, epoch };
-        let path = name.path(&self.directory);
-        match destroy(&path) {
+        match destroy(&self.share_name(key, epoch).path(&self.directory)) {
             Ok(false) => {}
             Ok(true) => tracing::info!(%key, epoch, "destroyed an old share"),
             Err(error) => tracing::error!(%key, epoch, %error, "can't destroy an old share"),

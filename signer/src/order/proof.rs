@@ -8,13 +8,16 @@ use strongroom_chains::{
     spend_proof::{digest, payload, verify_proof},
 };
 use strongroom_domain::{
-    AddressPath, Bytes, KeyId, Network, Refusal, Rule, State,
-    key::{ActiveKey, Custody, Key, Proof, Protocol},
+    AddressPath, KeyId, Network, Refusal, Rule, State,
+    key::{ActiveKey, Custody, Key, Proof},
     protocol::{Reply, Work},
     statement,
 };
 
-use super::{OrderError, RoundMessages, Signer, refuse, restoring::require_not_restoring};
+use super::{
+    OrderError, RoundMessages, Signer, invalid_signature, logged_key, not_a_participant,
+    raw_signature, refuse, restoring::require_not_restoring,
+};
 use crate::evidence::Evidence;
 
 impl Signer {
@@ -31,11 +34,8 @@ impl Signer {
             if active.epoch != epoch {
                 return refuse(format!("the key uses the shares of epoch {}", active.epoch));
             }
-            match active.proof {
-                Proof::Given { epoch: proven } if proven == epoch => {
-                    return refuse("these shares are already proven".to_owned());
-                }
-                Proof::Awaited | Proof::Given { .. } => {}
+            if matches!(active.proof, Proof::Given { epoch: proven } if proven == epoch) {
+                return refuse("these shares are already proven".to_owned());
             }
             let log = state.charter.in_force()?.log;
             Ok(statement::spend_proof(log, key, epoch, active.proven_as()))
@@ -48,12 +48,11 @@ impl Signer {
                 self.prove_in_rounds(&active, Work::Proof { key, epoch }, payload, messages)
             }
             (Custody::Whole, 1) => {
-                let signatures = vec![self.sign_in_device(&active, &digest(&text))?];
-                verify_proof(&active, epoch, &text, &signatures)
-                    .map_err(|error| invalid_signature(&error))?;
+                let signatures = vec![self.sign_in_device(&active, digest(&text).to_vec())?];
+                verify_proof(&active, epoch, &text, &signatures).map_err(invalid_signature)?;
                 Ok(Reply::Signatures { signatures })
             }
-            (Custody::Cosigners, 1) => self.prove_as_cosigner(&active, &text, digest(&text)),
+            (Custody::Cosigners, 1) => self.prove_as_cosigner(&active, &text),
             (Custody::Whole | Custody::Cosigners, round) => refuse_round(&active, round),
         }
     }
@@ -90,12 +89,9 @@ impl Signer {
                 self.prove_in_rounds(&active, Work::Reserves { key, epoch }, payload, messages)
             }
             (Custody::Whole, 1) => {
-                let signature = self.sign_in_device(&active, &payload.message)?;
-                let raw_signature = signature.array::<64>();
-                let raw_signature =
-                    raw_signature.ok_or_else(|| invalid_signature(&"it doesn't have 64 bytes"))?;
-                form.assemble_message(sender, &text, &raw_signature)
-                    .map_err(|error| invalid_signature(&error))?;
+                let signature = self.sign_in_device(&active, payload.message)?;
+                form.assemble_message(sender, &text, &raw_signature(&signature)?)
+                    .map_err(invalid_signature)?;
                 Ok(Reply::Signatures { signatures: vec![signature] })
             }
             (Custody::Cosigners, 1) => self.cosign_message(sender, &text),
@@ -115,43 +111,20 @@ impl Signer {
         // Written to disk first, so that the log can't differ after a crash.
         follower.commit()?;
         let state = follower.audited()?.state();
-        let active = match state.keys.get(&key) {
-            None => {
-                let reason = "this signer's log doesn't contain that key";
-                return refuse(Rule::SignerLogBehind, reason);
-            }
-            Some(Key::Active(active)) => active.clone(),
-            Some(other) => {
-                return refuse(Rule::SignerKey, format!("the key is {}", other.name()));
-            }
+        let logged = logged_key(state, key)?;
+        let Key::Active(active) = logged else {
+            return refuse(Rule::SignerKey, format!("the key is {}", logged.name()));
         };
-        let statement = statement(state, &active)?;
+        let statement = statement(state, active)?;
         let position = position(follower.evidence());
         follower.require_recently_cosigned(position, state.overlap(key), self.now())?;
-        if active.index_of(self.id).is_none() {
-            return refuse(Rule::SignerNotInSet, "this signer is not a participant of that key");
-        }
-        require_not_restoring(&active, self.id)?;
-        Ok((active, statement))
-    }
-
-    /// Signs with a key that a device holds whole.
-    fn sign_in_device(&self, active: &ActiveKey, message: &[u8]) -> Result<Bytes, OrderError> {
-        let key = active.plan.key;
-        if active.plan.protocol == Protocol::VaultEd25519 {
-            return self.sign_in_vault(key, active, message);
-        }
-        let signed = self.sign_in_token(key, active, vec![message.to_vec()])?.into_iter().next();
-        signed.ok_or_else(|| OrderError::Unavailable("the token returned no signature".to_owned()))
+        active.index_of(self.id).ok_or_else(not_a_participant)?;
+        require_not_restoring(active, self.id)?;
+        Ok((active.clone(), statement))
     }
 }
 
 fn refuse_round(active: &ActiveKey, round: u16) -> Result<Reply, OrderError> {
     let protocol = active.plan.protocol.name();
     refuse(Rule::SignerProtocol, format!("the proof of a {protocol} key has no round {round}"))
-}
-
-/// A signature is verified before it is returned.
-fn invalid_signature(error: &dyn std::fmt::Display) -> OrderError {
-    OrderError::Corrupt(format!("this signer's own signature is invalid: {error}"), None)
 }

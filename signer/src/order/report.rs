@@ -3,7 +3,7 @@
 use std::sync::PoisonError;
 
 use strongroom_domain::{
-    Bytes, LogId,
+    LogId,
     policy::Label,
     signer::{ProgramReport, Running},
     statement,
@@ -32,7 +32,7 @@ impl Signer {
         let enclave = crate::enclave::proof(&text)
             .inspect_err(|error| tracing::warn!(%error, "can't report what this signer runs"))
             .ok()?;
-        let signature = Bytes(self.identity.sign_statement(text.as_bytes()).to_vec());
+        let signature = self.identity.sign_text(&text);
         Some(Box::new(ProgramReport { running, enclave, at, signature }))
     }
 

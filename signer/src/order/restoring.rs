@@ -2,12 +2,10 @@
 //! signer doesn't sign with it, because it may have forgotten its abstentions with its disk.
 
 use strongroom_domain::{SignerId, key::ActiveKey};
+use strongroom_secrets::Secret;
 
-use super::{OrderError, Signer, change::OwnChange};
-use crate::{
-    backup::{HeldShareError, RestoreError, RestoredShare},
-    shares::{ShareError, ShareName},
-};
+use super::{OrderError, Signer, unavailable};
+use crate::shares::{ShareError, ShareName};
 
 /// Whether a quorum has decided to restore the current share to this signer. It holds the key after
 /// that change.
@@ -27,45 +25,30 @@ pub(super) fn require_not_restoring(
     if approved && is_restored_to(active, signer) {
         let reason = "this signer's share is being restored from a backup: it can sign after the \
                        change of shares";
-        return Err(OrderError::Unavailable(reason.to_owned()));
+        return Err(unavailable(reason));
     }
     Ok(())
 }
 
 impl Signer {
     /// The restored scalar with which this signer joins the change.
-    pub(super) fn restored_share(
-        &self,
-        own_change: &OwnChange,
-        name: ShareName,
-    ) -> Result<RestoredShare, OrderError> {
+    pub(super) fn restored_scalar(&self, active: &ActiveKey) -> Result<Secret, OrderError> {
+        let name = self.share_name(active.plan.key, active.epoch);
         if !name.path(&self.directory).exists() {
             let reason = "restore this signer's share from its backup first (`strongroom-signer \
                            restore`)";
-            return Err(OrderError::Unavailable(reason.to_owned()));
+            return Err(unavailable(reason));
         }
-        let protocol = own_change.active.plan.protocol;
-        Ok(RestoredShare::load(&self.sealer, &self.directory, name, protocol)?)
+        Ok(name.load_scalar(&self.sealer, &self.directory, active.plan.protocol)?)
     }
 
     /// Explains why a share can't be opened. The file may contain only a restored scalar.
     pub(super) fn explain_unopened(&self, name: ShareName, error: ShareError) -> OrderError {
-        if !RestoredShare::exists(&self.sealer, &self.directory, name) {
+        if !name.is_restored(&self.sealer, &self.directory) {
             return error.into();
         }
         let reason = "this signer has restored its scalar from a backup: it can sign after the \
                        change of shares";
-        OrderError::Unavailable(reason.to_owned())
-    }
-}
-
-impl From<RestoreError> for OrderError {
-    fn from(error: RestoreError) -> Self {
-        match error {
-            RestoreError::Held(HeldShareError::Share(error)) => error.into(),
-            RestoreError::Held(HeldShareError::Backup(_)) | RestoreError::Round(_) => {
-                Self::Corrupt(format!("can't use this signer's key share: {error}"), None)
-            }
-        }
+        unavailable(reason)
     }
 }

@@ -4,9 +4,9 @@
 
 use std::sync::RwLockWriteGuard;
 
-use strongroom_chains::Exclusion;
+use strongroom_chains::{Exclusion, SigningPayload};
 use strongroom_domain::{
-    Bytes, Rule, Timestamp, TransferId,
+    Rule, Timestamp, TransferId,
     audit::Authorised,
     key::{Custody, Protocol},
     protocol::Reply,
@@ -14,7 +14,10 @@ use strongroom_domain::{
     transfer::{Attempts, ReturnPurpose, Transfer},
 };
 
-use super::{OrderError, Signer, refuse, restoring::require_not_restoring};
+use super::{
+    OrderError, Signer, invalid_signature, logged_transfer, raw_signature, refuse,
+    restoring::require_not_restoring,
+};
 use crate::{
     check::{Checked, check},
     consumption::Consumed,
@@ -58,11 +61,7 @@ impl Signer {
         attempt: u32,
     ) -> Result<Checked, OrderError> {
         let audited = follower.audited()?;
-        if !audited.state().transfers.contains_key(&transfer) {
-            let reason = "this signer's log doesn't contain that transfer";
-            return refuse(Rule::SignerLogBehind, reason);
-        }
-        let attempts = audited.state().transfers.get(&transfer).and_then(Transfer::attempts);
+        let attempts = logged_transfer(audited.state(), transfer)?.attempts();
         let was_in_time =
             attempts.is_some_and(|attempts| self.was_consumed_in_time(transfer, attempts));
         let now = self.now();
@@ -118,14 +117,11 @@ impl Signer {
     pub(super) fn abstain(&self, transfer: TransferId) -> Result<Reply, OrderError> {
         let follower = self.follower();
         let state = follower.audited()?.state();
-        let Some(logged_transfer) = state.transfers.get(&transfer) else {
-            let reason = "this signer's log doesn't contain that transfer";
-            return refuse(Rule::SignerLogBehind, reason);
-        };
+        let logged = logged_transfer(state, transfer)?;
         // The consumptions of a finished transfer are forgotten. If it is only finished in this
         // signer's log, an abstention could be misused where it isn't.
-        let Some(request) = logged_transfer.request() else {
-            return Ok(logged_transfer.not_now()?);
+        let Some(request) = logged.request() else {
+            return Ok(logged.not_now()?);
         };
         if !self.remembers(state, request.approved_at) {
             let reason = "this disk doesn't know all that the signer has signed since the transfer \
@@ -140,39 +136,28 @@ impl Signer {
         self.consumptions.abstain(transfer)?;
         drop(follower);
         let text = statement::abstention(log, transfer, self.id);
-        Ok(Reply::Abstained {
-            signature: Bytes(self.identity.sign_statement(text.as_bytes()).to_vec()),
-        })
+        Ok(Reply::Abstained { signature: self.identity.sign_text(&text) })
     }
 
-    /// Signs an attempt with a key that this signer's token or Vault holds as a whole.
+    /// Signs an attempt with a key that this signer's token or Vault holds as a whole, or as a cosigner. Each cosigner
+    /// signs by itself, so this needs no rounds.
     pub(super) fn sign_alone(
         &self,
         transfer: TransferId,
         attempt: u32,
     ) -> Result<Reply, OrderError> {
         let checked =
-            self.consume(transfer, attempt, |protocol| protocol.custody() == Custody::Whole)?;
-        let key = checked.key;
-        let active = &checked.active;
-        let messages = checked.payloads.iter().map(|payload| &payload.message);
-        let signatures = if active.plan.protocol == Protocol::VaultEd25519 {
-            messages
-                .map(|message| self.sign_in_vault(key, active, message))
-                .collect::<Result<Vec<_>, _>>()?
-        } else {
-            self.sign_in_token(key, active, messages.cloned().collect())?
-        };
-        // Verifies the whole transaction before anything is returned.
-        let invalid = |error: String| {
-            OrderError::Corrupt(format!("this signer's own signature is invalid: {error}"), None)
-        };
-        let raw_signatures: Option<Vec<[u8; 64]>> = signatures.iter().map(Bytes::array).collect();
-        let raw_signatures =
-            raw_signatures.ok_or_else(|| invalid("it doesn't have 64 bytes".to_owned()))?;
-        if let Err(error) = checked.assemble(&raw_signatures) {
-            return Err(invalid(error.to_string()));
+            self.consume(transfer, attempt, |protocol| protocol.custody() != Custody::Shares)?;
+        if checked.active.plan.protocol.custody() == Custody::Cosigners {
+            return self.cosign_payment(&checked);
         }
+        let sign = |payload: &SigningPayload| {
+            self.sign_in_device(&checked.active, payload.message.clone())
+        };
+        let signatures = checked.payloads.iter().map(sign).collect::<Result<Vec<_>, _>>()?;
+        // Verifies the whole transaction before anything is returned.
+        let raw_signatures = signatures.iter().map(raw_signature).collect::<Result<Vec<_>, _>>()?;
+        checked.assemble(&raw_signatures).map_err(invalid_signature)?;
         Ok(Reply::Signatures { signatures })
     }
 }

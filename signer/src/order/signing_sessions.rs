@@ -16,14 +16,13 @@ use strongroom_domain::{
 use strongroom_secrets::Secret;
 
 use super::{
-    OrderError, RoundMessages, SESSION_BYTES, Signer,
+    OrderError, RoundMessages, SESSION_BYTES, Signer, corrupt,
     messages::{SessionContext, unique_session_id},
     refuse,
 };
 use crate::{
     check::Checked,
     consumption::Banned,
-    shares::ShareName,
     threshold::{
         self, ByParticipant, KeyShare, Output, Received, Round, RoundError, RoundOutcome,
         SigningPayload, SigningSession,
@@ -243,7 +242,7 @@ impl Signer {
         let session = session.clone();
         let waiting = Waiting { session, work, sent: 1, checked, active, signers, round };
         self.sessions().begin(target(work), waiting)?;
-        Ok(Reply::Spoke { message: Bytes(output.broadcast), private_messages })
+        Ok(Reply::Stepped { message: Bytes(output.broadcast), private_messages })
     }
 
     fn continue_session(
@@ -288,14 +287,12 @@ impl Signer {
                 let sent = messages.round;
                 let next = Waiting { session, work, sent, checked, active, signers, round: next };
                 self.sessions().put_back(next);
-                Ok(Reply::Spoke { message: Bytes(broadcast), private_messages })
+                Ok(Reply::Stepped { message: Bytes(broadcast), private_messages })
             }
             RoundOutcome::PartialSignatures(bytes) => {
-                Ok(Reply::Spoke { message: Bytes(bytes), private_messages: Vec::new() })
+                Ok(Reply::Stepped { message: Bytes(bytes), private_messages: Vec::new() })
             }
-            RoundOutcome::NewShare(_) => {
-                Err(OrderError::Corrupt("a signing session ended with a share".to_owned(), None))
-            }
+            RoundOutcome::NewShare(_) => Err(corrupt("a signing session ended with a share")),
         }
     }
 
@@ -346,7 +343,7 @@ impl Signer {
         {
             return Ok(Arc::clone(share));
         }
-        let name = ShareName { key: key.0, signer: self.id.0, epoch };
+        let name = self.share_name(key, epoch);
         let share = name
             .load(&self.sealer, &self.directory, active.plan.protocol)
             .map_err(|error| self.explain_unopened(name, error))?;
@@ -354,7 +351,7 @@ impl Signer {
             || active.index_of(self.id) != Some(share.participant())
         {
             let reason = "this signer's key share doesn't belong to the key in the log";
-            return Err(OrderError::Corrupt(reason.to_owned(), None));
+            return Err(corrupt(reason));
         }
         // Replaces the share of the previous epoch.
         sessions.shares.insert(key, (epoch, Arc::clone(&share)));
@@ -367,18 +364,8 @@ impl Signer {
 /// succeed.
 fn session_error(error: &RoundError, context: &SessionContext<'_>, encrypted: bool) -> OrderError {
     let culprit = error.culprit().and_then(|number| context.signer(number)).filter(|_| encrypted);
-    match error {
-        RoundError::Malformed(_) | RoundError::Culprit { .. } if culprit.is_some() => {
-            OrderError::Corrupt(error.to_string(), culprit)
-        }
-        RoundError::Damaged(_) => OrderError::Corrupt(error.to_string(), None),
-        RoundError::WrongSenders
-        | RoundError::OwnMessageAltered
-        | RoundError::Invalid(_)
-        | RoundError::Malformed(_)
-        | RoundError::Culprit { .. }
-        | RoundError::Failed(_) => {
-            OrderError::Refused(Refusal::new(Rule::SignerProtocol, error.to_string()))
-        }
+    if culprit.is_some() || matches!(error, RoundError::Damaged(_)) {
+        return OrderError::Corrupt(error.to_string(), culprit);
     }
+    Refusal::new(Rule::SignerProtocol, error.to_string()).into()
 }

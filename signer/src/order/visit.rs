@@ -126,7 +126,7 @@ impl Signer {
         let mut visited =
             Visited { signer, number, head, at, custodians, seal, running, answers, signature };
         let text = statement::visit(log, &visited);
-        visited.signature = Bytes(self.identity.sign_statement(text.as_bytes()).to_vec());
+        visited.signature = self.identity.sign_text(&text);
         let signature = visited.signature.clone();
         let rules = self.read(Rules::of)?;
         let finished = FinishedVisit { number, at, signature, rules };
@@ -327,20 +327,13 @@ fn describe_order(order: &Order) -> String {
 }
 
 fn describe_reply(reply: &Reply) -> String {
-    match reply {
-        Reply::Refused(refusal) => format!("refused, {refusal}"),
-        Reply::Unavailable { reason } => format!("not possible now, {reason}"),
-        Reply::Corrupt { reason, .. } => format!("FAILED, {reason}"),
-        Reply::Status { .. }
-        | Reply::Confirmed { .. }
-        | Reply::Abstained { .. }
-        | Reply::Spoke { .. }
-        | Reply::EpochConfirmed { .. }
-        | Reply::Signatures { .. }
-        | Reply::Usable
-        | Reply::Entries { .. }
-        | Reply::Cosigned { .. }
-        | Reply::WitnessConflict { .. }
-        | Reply::Covered { .. } => "done".to_owned(),
+    if let Reply::Refused(refusal) = reply {
+        format!("refused, {refusal}")
+    } else if let Reply::Unavailable { reason } = reply {
+        format!("not possible now, {reason}")
+    } else if let Reply::Corrupt { reason, .. } = reply {
+        format!("FAILED, {reason}")
+    } else {
+        "done".to_owned()
     }
 }

@@ -7,11 +7,11 @@ use std::sync::RwLockWriteGuard;
 
 use strongroom_domain::{Refusal, Rule, charter::CharterInForce, protocol::Reply};
 use strongroom_ledger::{
-    AddCheckpoint, Digest, KeyName, Note, SignError, Timestamp, TreeHead, WitnessRefusal,
-    WitnessedCheckpoint, witness::accept,
+    AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
+    witness::accept,
 };
 
-use super::{OrderError, Signer, refuse};
+use super::{OrderError, Signer, corrupt, refuse};
 use crate::{arrivals::Mark, consumption::Cosigned, follower::Follower};
 
 impl Signer {
@@ -48,13 +48,14 @@ impl Signer {
         require_own_tree(&follower, accepted.head())?;
         let name = charter.witness_name(self.id);
         drop(follower);
-        let key = self.identity.witness(key_name(&name)?).map_err(unusable)?;
+        let key =
+            self.identity.witness(KeyName::new(&name).map_err(unusable)?).map_err(unusable)?;
         let TreeHead { size, root } = accepted.head();
         let cosigned = Cosigned { origin, size, root };
         self.consumptions.cosign(&mut last_cosigned, cosigned, head)?;
-        let signature = key.cosign(&accepted, self.now()).map_err(|error: SignError| {
-            OrderError::Corrupt(format!("can't cosign the checkpoint: {error}"), None)
-        })?;
+        let signature = key
+            .cosign(&accepted, self.now())
+            .map_err(|error| corrupt(format!("can't cosign the checkpoint: {error}")))?;
         Ok(Reply::Cosigned { signature: signature.to_string() })
     }
 
@@ -79,7 +80,7 @@ impl Signer {
                     tree.size, tree.root
                 );
                 follower.stop(&reason);
-                return Err(OrderError::Corrupt(reason, None));
+                return Err(corrupt(reason));
             }
             None => require_own_tree(&follower, tree)?,
         }
@@ -160,11 +161,7 @@ fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
     })
 }
 
-fn key_name(name: &str) -> Result<KeyName, OrderError> {
-    KeyName::new(name).map_err(unusable)
-}
-
 /// Converts an error that shouldn't happen, because the charter's rules don't allow invalid keys.
 fn unusable(error: impl std::fmt::Display) -> OrderError {
-    OrderError::Corrupt(format!("a key of the charter is invalid: {error}"), None)
+    corrupt(format!("a key of the charter is invalid: {error}"))
 }

@@ -8,9 +8,7 @@
 //! ([`Protocol`]).
 
 #[cfg(test)]
-pub(crate) mod harness;
-#[cfg(test)]
-mod tests;
+pub(crate) mod tests;
 
 use std::{collections::BTreeSet, sync::Arc};
 
@@ -219,7 +217,7 @@ impl ExpectedSenders {
 impl CeremonyPlan {
     /// Checks a plan whose participants must be numbered from 1 without gaps, as those of every new key.
     pub(crate) fn check_without_gaps(&self) -> Result<(), RoundError> {
-        let count = u16::try_from(self.participants.len()).unwrap_or(u16::MAX);
+        let count = self.count();
         if !self.participants.iter().copied().eq(1..=count) {
             return Err(RoundError::Invalid(
                 "the participants must be numbered without gaps: only the last can leave unreplaced",
@@ -232,6 +230,10 @@ impl CeremonyPlan {
             return Err(RoundError::Invalid("this signer isn't a participant"));
         }
         Ok(())
+    }
+
+    pub(crate) fn count(&self) -> u16 {
+        u16::try_from(self.participants.len()).unwrap_or(u16::MAX)
     }
 
     pub(crate) fn others(&self) -> BTreeSet<u16> {

@@ -25,12 +25,6 @@ pub(super) struct Connection {
     pub(super) server_key: TlsPublicKey,
 }
 
-pub(super) enum Incoming {
-    Frames(Vec<Frame>),
-    /// The other side has closed the connection.
-    End,
-}
-
 impl Connection {
     /// Does the TLS handshake.
     pub(super) fn accept(
@@ -64,8 +58,8 @@ impl Connection {
     }
 
     /// Waits for the next frames. The first byte must arrive within the idle limit, and the rest of
-    /// a frame within the frame limit.
-    pub(super) fn receive(&self, inbox: &mut Inbox) -> io::Result<Incoming> {
+    /// a frame within the frame limit. Returns `None` if the other side has closed the connection.
+    pub(super) fn receive(&self, inbox: &mut Inbox) -> io::Result<Option<Vec<Frame>>> {
         let mut end = deadline(self.limits.idle)?;
         let mut partial = false;
         let mut chunk = [0; CHUNK_BYTES];
@@ -73,10 +67,10 @@ impl Connection {
             let open = self.decrypt(inbox)?;
             let frames = inbox.frames().map_err(io::Error::other)?;
             if !frames.is_empty() {
-                return Ok(Incoming::Frames(frames));
+                return Ok(Some(frames));
             }
             if !open {
-                return Ok(Incoming::End);
+                return Ok(None);
             }
             if !partial && !inbox.is_empty() {
                 partial = true;
@@ -84,7 +78,7 @@ impl Connection {
             }
             wait_until(&self.socket, end)?;
             let count = match (&self.socket).read(&mut chunk) {
-                Ok(0) => return Ok(Incoming::End),
+                Ok(0) => return Ok(None),
                 Ok(count) => count,
                 Err(error) if is_interrupted(&error) => continue,
                 Err(error) => return Err(error),

@@ -5,9 +5,10 @@ use std::{
     collections::BTreeMap,
     io,
     net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs},
+    os::fd::{AsRawFd, RawFd},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, SyncSender, sync_channel},
     },
@@ -18,10 +19,7 @@ use std::{
 use rustls::ServerConfig;
 use strongroom_signer_connection::{Frame, Inbox};
 
-use super::{
-    PinnedServers,
-    connection::{Connection, Incoming},
-};
+use super::{PinnedServers, connection::Connection};
 
 /// The pause between checks for new connections and for a stop. `accept` can't be interrupted
 /// without a connection to itself.
@@ -61,25 +59,14 @@ pub struct Server {
     tls: Arc<ServerConfig>,
     servers: PinnedServers,
     limits: Limits,
-    open: Arc<OpenConnections>,
+    stopper: Stopper,
+    /// A copy of each open connection's socket, by its file descriptor.
+    sockets: Mutex<BTreeMap<RawFd, TcpStream>>,
 }
 
 /// Stops [`Server::run`] from another thread.
-#[derive(Clone)]
-pub struct Stopper(Arc<OpenConnections>);
-
-#[derive(Default)]
-struct OpenConnections {
-    stopping: AtomicBool,
-    sockets: Mutex<Sockets>,
-}
-
-/// The sockets of all open connections, by number.
-#[derive(Default)]
-struct Sockets {
-    next_number: u64,
-    by_number: BTreeMap<u64, TcpStream>,
-}
+#[derive(Clone, Default)]
+pub struct Stopper(Arc<AtomicBool>);
 
 /// A request, and the connection for its answer.
 struct Request {
@@ -96,7 +83,8 @@ impl Server {
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
         listener.set_nonblocking(true)?;
-        Ok(Self { listener, tls, servers, limits, open: Arc::default() })
+        let stopper = Stopper::default();
+        Ok(Self { listener, tls, servers, limits, stopper, sockets: Mutex::default() })
     }
 
     /// The address, with the real port if port 0 was requested.
@@ -105,7 +93,7 @@ impl Server {
     }
 
     pub fn stopper(&self) -> Stopper {
-        Stopper(Arc::clone(&self.open))
+        self.stopper.clone()
     }
 
     /// Serves until it is stopped. Several threads call `handler` with a request's body to get the
@@ -117,13 +105,13 @@ impl Server {
             for _ in 0..self.limits.workers {
                 scope.spawn(|| handle_requests(&queue, handler));
             }
-            while !self.open.stopping.load(Ordering::SeqCst) {
+            while !self.stopper.0.load(Ordering::SeqCst) {
                 match self.listener.accept().and_then(|(socket, _)| self.admit(socket)) {
                     Ok(Some((number, socket))) => {
                         let requests = requests.clone();
                         scope.spawn(move || {
                             self.read_requests(socket, &requests);
-                            self.open.forget(number);
+                            self.sockets().remove(&number);
                         });
                     }
                     Ok(None) => tracing::warn!("too many connections: refused one"),
@@ -137,21 +125,28 @@ impl Server {
             // The workers end once all senders are gone: this one, and those of the readers, which
             // end when their sockets are closed.
             drop(requests);
-            self.open.close_all();
+            for socket in self.sockets().values() {
+                // Ignored, because the socket may be closed already.
+                let _ = socket.shutdown(Shutdown::Both);
+            }
         });
     }
 
     /// Remembers a connection's socket under a new number, or returns `None` if there are too many.
-    fn admit(&self, socket: TcpStream) -> io::Result<Option<(u64, TcpStream)>> {
+    fn admit(&self, socket: TcpStream) -> io::Result<Option<(RawFd, TcpStream)>> {
         socket.set_nonblocking(false)?;
-        let mut sockets = self.open.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        if sockets.by_number.len() >= self.limits.connections {
+        let mut sockets = self.sockets();
+        if sockets.len() >= self.limits.connections {
             return Ok(None);
         }
-        let number = sockets.next_number;
-        sockets.next_number = number.saturating_add(1);
-        sockets.by_number.insert(number, socket.try_clone()?);
+        let copy = socket.try_clone()?;
+        let number = copy.as_raw_fd();
+        sockets.insert(number, copy);
         Ok(Some((number, socket)))
+    }
+
+    fn sockets(&self) -> MutexGuard<'_, BTreeMap<RawFd, TcpStream>> {
+        self.sockets.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn read_requests(&self, socket: TcpStream, requests: &SyncSender<Request>) {
@@ -165,7 +160,7 @@ impl Server {
         let mut inbox = Inbox::default();
         loop {
             match connection.receive(&mut inbox) {
-                Ok(Incoming::Frames(frames)) => {
+                Ok(Some(frames)) => {
                     // Checked for each request, because a thief could keep a connection open for ever.
                     if let Err(error) = self.servers.admit(connection.server_key) {
                         tracing::warn!(%error, "closed a connection");
@@ -178,7 +173,7 @@ impl Server {
                         }
                     }
                 }
-                Ok(Incoming::End) => break,
+                Ok(None) => break,
                 Err(error) => {
                     tracing::warn!(%error, "closed a connection after an error");
                     break;
@@ -192,21 +187,7 @@ impl Server {
 impl Stopper {
     /// Ends `run` after the current requests, and closes all connections.
     pub fn stop(&self) {
-        self.0.stopping.store(true, Ordering::SeqCst);
-    }
-}
-
-impl OpenConnections {
-    fn forget(&self, number: u64) {
-        self.sockets.lock().unwrap_or_else(PoisonError::into_inner).by_number.remove(&number);
-    }
-
-    fn close_all(&self) {
-        let sockets = self.sockets.lock().unwrap_or_else(PoisonError::into_inner);
-        for socket in sockets.by_number.values() {
-            // Ignored, because the socket may be closed already.
-            let _ = socket.shutdown(Shutdown::Both);
-        }
+        self.0.store(true, Ordering::SeqCst);
     }
 }
 

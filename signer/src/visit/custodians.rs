@@ -7,11 +7,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use rand::{RngCore, rngs::OsRng};
 use strongroom_domain::PersonId;
-use strongroom_secrets::{
-    Existing, KeySource, Reseal, ResealError, SealError, Sealer, Secret, sync_directory,
-};
+use strongroom_secrets::{Existing, KeySource, Reseal, SealError, Sealer, Secret, sync_directory};
 use thiserror::Error;
 
 use crate::{consumption::Consumptions, journal::JournalError};
@@ -54,8 +51,6 @@ pub enum CustodianError {
     Io { path: PathBuf, source: io::Error },
     #[error(transparent)]
     Journal(#[from] JournalError),
-    #[error(transparent)]
-    Reseal(#[from] ResealError),
 }
 
 /// A custodian, and the passphrase that only they know.
@@ -66,9 +61,7 @@ pub struct Custodian {
 
 /// Creates the passphrase of a new signer's files.
 pub fn new_passphrase() -> Secret {
-    let mut passphrase = Secret::zeroed(PASSPHRASE_BYTES);
-    OsRng.fill_bytes(passphrase.expose_mut());
-    passphrase
+    Secret::random(PASSPHRASE_BYTES)
 }
 
 /// Gives the passphrase to each pair of these custodians, and to nobody else. After a crash, either
@@ -79,8 +72,9 @@ pub fn entrust(
     custodians: &[Custodian],
 ) -> Result<(), CustodianError> {
     check(custodians)?;
-    let [current, next, previous] =
-        [CURRENT_FOLDER, NEXT_FOLDER, PREVIOUS_FOLDER].map(|folder| directory.join(folder));
+    let current = directory.join(CURRENT_FOLDER);
+    let next = directory.join(NEXT_FOLDER);
+    let previous = directory.join(PREVIOUS_FOLDER);
     // Finishes what a crash interrupted. While there is a current folder, the next one may be
     // incomplete, and isn't needed. Without one, only the next folder can unlock the signer.
     match (current.exists(), next.exists()) {

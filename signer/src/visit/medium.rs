@@ -47,42 +47,29 @@ pub fn read(signer: &Signer, mut medium: impl BufRead) -> Result<MediumSummary, 
     let mut summary = MediumSummary::default();
     for line in 1.. {
         let Some(order) = read_order(&mut medium, line)? else { break };
-        match order {
-            Order::Extend { entries, .. } => {
-                let verified = signer.position();
-                let new = new_entries(verified, entries)?;
-                let count = u64::try_from(new.len()).unwrap_or(0);
-                summary.entries = summary.entries.saturating_add(count);
-                accept(signer, Order::Extend { entries: new, signed_head: None })?;
-            }
-            order @ Order::Checkpoint { .. } => {
-                summary.refused = match accept(signer, order) {
-                    // The signer may still accept a later checkpoint.
-                    Err(MediumError::Refused { refusal, .. }) if !is_fork(refusal.rule) => {
-                        Some(refusal)
-                    }
-                    Err(error) => return Err(error),
-                    Ok(()) => None,
-                };
-            }
-            Order::Status
-            | Order::Read { .. }
-            | Order::BeginCeremony { .. }
-            | Order::Abstain { .. }
-            | Order::SignAlone { .. }
-            | Order::Probe { .. }
-            | Order::Step { .. }
-            | Order::Cosign { .. } => {
-                let reason = "it is neither entries nor a checkpoint".to_owned();
-                return Err(MediumError::Damaged { line, reason });
-            }
+        if let Order::Extend { entries, .. } = order {
+            let verified = signer.position();
+            let new = new_entries(verified, entries)?;
+            let count = u64::try_from(new.len()).unwrap_or(0);
+            summary.entries = summary.entries.saturating_add(count);
+            accept(signer, Order::Extend { entries: new, signed_head: None })?;
+        } else if matches!(order, Order::Checkpoint { .. }) {
+            summary.refused = match accept(signer, order) {
+                // The signer may still accept a later checkpoint.
+                Err(MediumError::Refused { refusal, .. })
+                    if refusal.rule != Rule::SignerLogFork =>
+                {
+                    Some(refusal)
+                }
+                Err(error) => return Err(error),
+                Ok(()) => None,
+            };
+        } else {
+            let reason = "it is neither entries nor a checkpoint".to_owned();
+            return Err(MediumError::Damaged { line, reason });
         }
     }
     Ok(summary)
-}
-
-const fn is_fork(rule: Rule) -> bool {
-    matches!(rule, Rule::SignerLogFork)
 }
 
 /// Reads the order in the next line. Returns `None` at the end of the medium.
@@ -121,21 +108,11 @@ fn new_entries(verified: u64, entries: Vec<LogEntry>) -> Result<Vec<LogEntry>, M
 fn accept(signer: &Signer, order: Order) -> Result<(), MediumError> {
     let reply = signer.carry_out(order);
     let verified = signer.position();
-    match reply {
-        Reply::Refused(refusal) => Err(MediumError::Refused { verified, refusal }),
-        Reply::Unavailable { reason } | Reply::Corrupt { reason, .. } => {
-            Err(MediumError::Stopped { verified, reason })
-        }
-        Reply::Status { .. }
-        | Reply::Covered { .. }
-        | Reply::Confirmed { .. }
-        | Reply::Abstained { .. }
-        | Reply::Spoke { .. }
-        | Reply::EpochConfirmed { .. }
-        | Reply::Signatures { .. }
-        | Reply::Usable
-        | Reply::Entries { .. }
-        | Reply::Cosigned { .. }
-        | Reply::WitnessConflict { .. } => Ok(()),
+    if let Reply::Refused(refusal) = reply {
+        return Err(MediumError::Refused { verified, refusal });
     }
+    if let Reply::Unavailable { reason } | Reply::Corrupt { reason, .. } = reply {
+        return Err(MediumError::Stopped { verified, reason });
+    }
+    Ok(())
 }

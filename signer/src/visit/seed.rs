@@ -3,7 +3,6 @@
 
 use std::io;
 
-use rand::{RngCore, rngs::OsRng};
 use sha2::{Digest, Sha256};
 use strongroom_secrets::{
     Secret, SecretText,
@@ -43,7 +42,7 @@ pub enum SeedError {
 /// signer.
 pub fn words(source: Source, screen: &mut Screen<'_>) -> Result<Words, SeedError> {
     let entropy = match source {
-        Source::Machine => random_entropy(),
+        Source::Machine => Secret::random(ENTROPY_BYTES),
         Source::Dice => entropy_with_dice(screen)?,
         Source::Steel => return ask_for_words(screen),
     };
@@ -57,17 +56,11 @@ pub fn words(source: Source, screen: &mut Screen<'_>) -> Result<Words, SeedError
     }
 }
 
-fn random_entropy() -> Secret {
-    let mut entropy = Secret::zeroed(ENTROPY_BYTES);
-    OsRng.fill_bytes(entropy.expose_mut());
-    entropy
-}
-
 /// Shows the machine's random numbers, asks for rolls of a die, and returns the SHA-256 of both as text, one
 /// after the other. So custodians can check with `sha256sum` that the machine used both. It shows its
 /// numbers first, because otherwise it could choose them to fit the rolls.
 fn entropy_with_dice(screen: &mut Screen<'_>) -> Result<Secret, SeedError> {
-    let machine_part = SecretText::new(hex::encode(random_entropy().expose()));
+    let machine_part = SecretText::new(hex::encode(Secret::random(ENTROPY_BYTES).expose()));
     screen.say(&format!("Write down the machine's part first:\n{}", machine_part.expose()))?;
     loop {
         let line = screen.ask(&format!("Now roll a die {ROLLS} times, and type the numbers:"))?;

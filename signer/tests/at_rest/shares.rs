@@ -10,7 +10,7 @@ use std::{
 };
 
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultKek};
-use strongroom_secrets::{Existing, KeySource, Reseal, ResealError, SealError, Sealer, Secret};
+use strongroom_secrets::{Existing, KeySource, Reseal, SealError, Sealer, Secret};
 
 use super::{vault::TestVault, write_private};
 
@@ -120,7 +120,7 @@ fn a_share_with_any_changed_bit_is_refused() {
     let vault = TestVault::start();
     vault.make_kek("kek");
     // Uses the socket, because two thousand TLS handshakes take long.
-    let client = strongroom_vault_client::VaultSettings {
+    let client = strongroom_vault_client::VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,
         ..vault.settings()
@@ -179,7 +179,7 @@ fn stores(home: &Path) -> KeyStores {
         serial: None,
         pin_file: home.join("pin"),
         sessions: NonZeroUsize::new(2).unwrap(),
-        call_limit_s: NonZeroU64::new(10).unwrap(),
+        timeout_s: NonZeroU64::new(10).unwrap(),
         keep_alive_s: NonZeroU64::new(60).unwrap(),
     };
     KeyStores::open(home, Some(&config), None).unwrap()
@@ -245,7 +245,7 @@ fn files_can_be_resealed_between_passphrase_token_and_vault() {
         reseal.step().unwrap().unwrap();
         vault.kill();
         let stuck = reseal.finish();
-        assert!(matches!(&stuck, Err(ResealError::Seal(error)) if error.is_unavailable()));
+        assert!(matches!(&stuck, Err(error) if error.is_unavailable()));
         assert!(opens(&Sealer::open_under(data.path(), &passphrase()).unwrap(), &path));
         vault.run();
         vault.unseal();

@@ -6,7 +6,7 @@ use std::{fs, path::PathBuf, time::Duration};
 use ed25519_dalek::{Signature, VerifyingKey};
 use serde_json::json;
 use strongroom_secrets::Secret;
-use strongroom_vault_client::{Vault, VaultError, VaultSettings};
+use strongroom_vault_client::{Vault, VaultConfig, VaultError};
 
 use super::{vault::TestVault, write_private};
 
@@ -20,13 +20,13 @@ fn some_vault() -> (Option<TestVault>, Vault) {
         return (Some(vault), client);
     };
     let named = |name: &str| std::env::var_os(name).map(PathBuf::from);
-    let settings = VaultSettings {
+    let settings = VaultConfig {
         address: url.parse().unwrap(),
         ca_certificate: named("STRONGROOM_VAULT_CA"),
         token_file: named("STRONGROOM_VAULT_TOKEN_FILE"),
         mount: "transit".to_owned(),
         namespace: None,
-        time_limit: Duration::from_secs(10),
+        timeout: Duration::from_secs(10),
     };
     (None, Vault::new(settings).unwrap())
 }
@@ -170,7 +170,7 @@ fn a_client_works_again_when_its_vault_is_back() {
 fn a_hanging_vault_is_unavailable_after_the_time_limit() {
     let vault = TestVault::start();
     vault.make_kek("kek");
-    let settings = VaultSettings { time_limit: Duration::from_millis(500), ..vault.settings() };
+    let settings = VaultConfig { timeout: Duration::from_millis(500), ..vault.settings() };
     let client = Vault::new(settings).unwrap();
     vault.signal("STOP");
     let hung = client.encrypt("kek", b"p", &data_key());
@@ -186,14 +186,14 @@ fn a_server_with_another_certificate_gets_no_token() {
     vault.make_kek("kek");
     let stranger = TestVault::start();
     // The right address, with a certificate of another authority.
-    let settings = VaultSettings { ca_certificate: Some(stranger.authority()), ..vault.settings() };
+    let settings = VaultConfig { ca_certificate: Some(stranger.authority()), ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
     let Err(VaultError::Unavailable { what, .. }) = refused else { panic!("{:?}", refused.err()) };
     assert!(what.contains("certificate"), "{what}");
 
     // The right authority, but its certificate is for another address.
     let other = vault.address().replace("127.0.0.1", "127.0.0.2").parse().unwrap();
-    let settings = VaultSettings { address: other, ..vault.settings() };
+    let settings = VaultConfig { address: other, ..vault.settings() };
     let refused = Vault::new(settings).unwrap().encrypt("kek", b"p", &data_key());
     assert!(matches!(refused, Err(VaultError::Unavailable { .. })), "{:?}", refused.err());
 }
@@ -217,7 +217,7 @@ fn the_token_file_is_read_for_each_request() {
     fs::write(vault.token_file(), &good).unwrap();
     client.encrypt("kek", b"p", &data_key()).unwrap();
     // The policy allows a signer to use its keys, but not to read or change anything else.
-    let settings = VaultSettings { mount: "sys".to_owned(), ..vault.settings() };
+    let settings = VaultConfig { mount: "sys".to_owned(), ..vault.settings() };
     let elsewhere = Vault::new(settings).unwrap().check_wrapping_key("kek");
     assert!(elsewhere.is_err());
 }
@@ -227,7 +227,7 @@ fn the_token_file_is_read_for_each_request() {
 fn a_vault_can_be_reached_over_a_unix_socket() {
     let vault = TestVault::start();
     vault.make_kek("kek");
-    let settings = VaultSettings {
+    let settings = VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,
         ..vault.settings()

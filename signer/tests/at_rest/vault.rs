@@ -14,7 +14,7 @@ use std::{
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
-use strongroom_vault_client::{Vault, VaultSettings};
+use strongroom_vault_client::{Vault, VaultConfig};
 
 use super::write_private;
 
@@ -79,14 +79,14 @@ impl TestVault {
         )
     }
 
-    pub(crate) fn settings(&self) -> VaultSettings {
-        VaultSettings {
+    pub(crate) fn settings(&self) -> VaultConfig {
+        VaultConfig {
             address: self.address().parse().unwrap(),
             ca_certificate: Some(self.authority()),
             token_file: Some(self.token_file()),
             mount: "transit".to_owned(),
             namespace: None,
-            time_limit: Duration::from_secs(10),
+            timeout: Duration::from_secs(10),
         }
     }
 

@@ -67,7 +67,7 @@ fn a_key_of_more_signers_needs_more_witnesses() {
     let checkpoint = format!("{}{own}", world.log.witnessed(1));
     ask(&signer, &Order::Checkpoint { checkpoint });
     let reply = ask(&signer, &order);
-    assert!(matches!(reply, Reply::Spoke { .. }), "{reply:?}");
+    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
 }
 
 /// With an old checkpoint, a server could hide later entries such as a freeze. The cosignatures

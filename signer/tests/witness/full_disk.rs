@@ -24,7 +24,7 @@ fn last_words(world: &World, orders: &[Order]) -> String {
     PinnedServers::new(data).replace(TlsPublicKey(server.public_key())).unwrap();
     fs::write(data.join("genesis"), world.genesis().to_string()).unwrap();
     write_durably(&data.join("passphrase"), passphrase().expose(), Existing::Keep).unwrap();
-    let config = "listen = '127.0.0.1:0'\ndata = '.'\npassphrase_file = 'passphrase'\n";
+    let config = "listen = '127.0.0.1:0'\ndata = '.'\n[sealing]\npassphrase_file = 'passphrase'\n";
     fs::write(data.join("signer.toml"), config).unwrap();
     // Without the trap, a signal would end the program. `timeout` ends one that wrongly goes on.
     let script = "trap '' XFSZ; ulimit -f 0; exec timeout -s KILL 120 \"$0\" serve --config \"$1\"";

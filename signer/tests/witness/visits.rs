@@ -314,8 +314,8 @@ fn a_date_that_custodians_mistyped_spoils_no_later_visit() {
 #[test]
 fn a_mistyped_date_does_not_make_a_signer_trust_late_requests() {
     let (mut world, key, coin) = funded();
-    let most = VelocityLimit::Count { transfers: 1 };
-    tighten(&mut world.log, Velocity { window_s: 3_600, per: LimitPer::Wallet, most });
+    let max = VelocityLimit::Count { transfers: 1 };
+    tighten(&mut world.log, Velocity { window_s: 3_600, per: LimitPer::Wallet, max });
     // Two hours apart by their dates, but this signer reads both at once.
     cold::approved(&mut world.log, VALID_S);
     world.log.time = world.log.time.plus_seconds(7_200);

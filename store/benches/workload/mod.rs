@@ -4,8 +4,8 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use strongroom_store::conformance::{Shared, append_payloads, long_payload};
 use strongroom_store::{AppendLog, ENTRIES_LIMIT};
+use strongroom_test_log::{Shared, append_payloads, long_payload};
 
 /// How long the appends of a round took.
 #[derive(Default)]

@@ -29,14 +29,12 @@ impl Connections {
         options: &Options,
         session: &'static str,
     ) -> Result<Self, OpenError> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| OpenError::Unavailable(error.to_string()))?;
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let handle = runtime.handle().clone();
         let (end, ended) = oneshot::channel::<()>();
         let thread = std::thread::Builder::new().name("connections".to_owned());
         // The thread ends when the sender is dropped.
-        let thread = thread.spawn(move || drop(runtime.block_on(ended)));
-        thread.map_err(|error| OpenError::Unavailable(error.to_string()))?;
+        thread.spawn(move || drop(runtime.block_on(ended)))?;
         let max_connections = u32::try_from(options.readers.max(1)).unwrap_or(u32::MAX);
         let pool = PgPoolOptions::new()
             .max_connections(max_connections)

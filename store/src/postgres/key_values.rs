@@ -2,14 +2,12 @@
 //! share them. Auditors can't read them.
 
 use sqlx::postgres::{PgConnection, PgRow};
-use sqlx::{Connection, Postgres, Row};
+use sqlx::{Connection, Row};
 
 use super::commit::replicated;
 use super::connections::Connections;
 use super::session::Target;
-use crate::key_values::{
-    Argument, Change, GET, KeyValues, KeyValuesError, LIST, Statement, StoredValue, end, sorted,
-};
+use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted};
 use crate::log::BoxFuture;
 use crate::open::{OpenError, Options};
 
@@ -74,16 +72,9 @@ impl KeyValues for PostgresKeyValues {
 
 async fn write(db: &mut PgConnection, changes: &[Change]) -> Result<bool, sqlx::Error> {
     let mut transaction = db.begin().await?;
-    for change in changes {
-        let Statement { sql, arguments } = change.statement();
-        let mut query = sqlx::query::<Postgres>(sql);
-        for argument in arguments {
-            query = match argument {
-                Argument::Text(text) => query.bind(text),
-                Argument::Bytes(bytes) => query.bind(bytes),
-                Argument::Number(number) => query.bind(number),
-            };
-        }
+    for Change { key, expected_version, version, value, statement } in changes {
+        let query =
+            sqlx::query(*statement).bind(key).bind(expected_version).bind(version).bind(value);
         if query.execute(&mut *transaction).await?.rows_affected() == 0 {
             transaction.rollback().await?;
             return Ok(false);

@@ -3,39 +3,31 @@
 //! thread that takes appends from a queue. Readers use other connections.
 
 mod audit;
-mod batch;
 mod commit;
 mod connections;
 mod key_values;
 mod payload;
 mod query;
-mod sequencer;
 mod session;
 mod tree;
-mod verify;
+mod writer;
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
-use std::thread::JoinHandle;
-use std::time::{Duration, Instant};
+use std::sync::Arc;
 
 use strongroom_ledger::{Digest, Head, Position, Tile};
-use tokio::sync::mpsc::error::TrySendError;
-use tokio::sync::{mpsc, oneshot, watch};
+
+use tokio::sync::{oneshot, watch};
 
 use crate::append::{Append, AppendError, Appended, StoredOutcome};
 use crate::log::{AppendLog, BoxFuture, ReadLog, SplitLog, Subscription};
 use crate::open::{OpenError, Options};
 use crate::read::{ReadError, Record};
-use crate::tip::Checked;
+use crate::sequencer::{AppendQueue, Sequencer, spawn_thread};
 pub use audit::PostgresAudit;
 use connections::Connections;
 pub(crate) use key_values::PostgresKeyValues;
-use sequencer::{Request, Sequencer};
 use session::{READER, Target};
-
-/// How often a standby tries to open the log.
-const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+use writer::WritingSession;
 
 /// A log in a PostgreSQL database, open for writing. Clones share the same log. Dropping the last
 /// one waits for queued appends, and then another process can open the log.
@@ -44,23 +36,8 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(250);
 /// a commit without an answer may have been made. Opening it again finds out.
 #[derive(Clone)]
 pub struct PostgresLog {
-    writing: Arc<Writing>,
+    queue: AppendQueue,
     reading: Reading,
-}
-
-struct Writing {
-    /// `None` only while the log is being closed.
-    queue: Option<mpsc::Sender<Request>>,
-    state: Arc<SequencerState>,
-    thread: Option<JoinHandle<()>>,
-}
-
-/// The sequencer reports it to the log's handles.
-#[derive(Default)]
-struct SequencerState {
-    /// The reason why the log has stopped.
-    stopped: OnceLock<String>,
-    commits: AtomicU64,
 }
 
 /// Subscriptions keep only this part, so they don't keep the log locked.
@@ -76,24 +53,18 @@ impl PostgresLog {
     /// [`OpenError::Locked`] if another session has the log.
     pub async fn open(url: &str, options: &Options) -> Result<Self, OpenError> {
         let target = Target::find(url, options).await?;
-        let state = Arc::new(SequencerState::default());
-        let (queue, requests) = mpsc::channel(options.queue.max(1));
         let (opened, answer) = oneshot::channel();
-        let thread = std::thread::Builder::new().name("sequencer".to_owned());
-        let thread = thread.spawn({
+        let thread = spawn_thread({
             let target = target.clone();
             let options = options.clone();
-            let state = Arc::clone(&state);
-            move || sequence(&target, &options, requests, state, opened)
-        });
-        let thread = thread.map_err(|error| OpenError::Unavailable(error.to_string()))?;
+            move || write_log(&target, &options, opened)
+        })?;
         let thread_ended =
             |_| Err(OpenError::Unavailable("the sequencer's thread ended".to_owned()));
-        // If this fails, the thread ends because its queue has no sender any more.
-        let heads = answer.await.unwrap_or_else(thread_ended)?;
-        let writing = Writing { queue: Some(queue), state, thread: Some(thread) };
+        let (queue, heads) = answer.await.unwrap_or_else(thread_ended)?;
+        let queue = queue.with_thread(thread);
         let readers = Arc::new(Connections::open(&target, options, READER).await?);
-        Ok(Self { writing: Arc::new(writing), reading: Reading { readers, heads } })
+        Ok(Self { queue, reading: Reading { readers, heads } })
     }
 
     /// Checks the URL and the password file, without connecting.
@@ -101,103 +72,41 @@ impl PostgresLog {
         Target::of_each_host(url, options).map(drop)
     }
 
-    /// Like [`PostgresLog::open`], but waits up to `timeout` until the log is free and the
-    /// database answers. A standby uses it to take over.
-    pub async fn open_when_free(
-        url: &str,
-        options: &Options,
-        timeout: Duration,
-    ) -> Result<Self, OpenError> {
-        let start = Instant::now();
-        loop {
-            match Self::open(url, options).await {
-                Err(OpenError::Locked { .. } | OpenError::Unavailable(_))
-                    if start.elapsed() < timeout =>
-                {
-                    tokio::time::sleep(RETRY_INTERVAL).await;
-                }
-                opened => return opened,
-            }
-        }
-    }
-
     /// The number of commits since the log was opened. Several appends can share one.
     pub fn commits(&self) -> u64 {
-        self.writing.state.commits.load(Ordering::Relaxed)
-    }
-
-    /// Verifies all entries, the tree and the head.
-    pub async fn verify_all(&self) -> Result<Head, ReadError> {
-        self.reading.readers.run(|db| Box::pin(verify::verify_all(db))).await
-    }
-
-    fn submit(
-        &self,
-        checked: Result<Checked, AppendError>,
-    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        match checked.and_then(|checked| self.enqueue(checked)) {
-            Err(error) => Box::pin(std::future::ready(Err(error))),
-            Ok(answer) => {
-                let writing = Arc::clone(&self.writing);
-                Box::pin(async move { answer.await.unwrap_or_else(|_| Err(writing.stopped())) })
-            }
-        }
-    }
-
-    fn enqueue(
-        &self,
-        checked: Checked,
-    ) -> Result<oneshot::Receiver<Result<Appended, AppendError>>, AppendError> {
-        payload::check(&checked)?;
-        let (answer, answered) = oneshot::channel();
-        let queue = self.writing.queue.as_ref().ok_or_else(|| self.writing.stopped())?;
-        match queue.try_send(Request { checked, answer }) {
-            Ok(()) => Ok(answered),
-            Err(TrySendError::Full(_)) => {
-                Err(AppendError::Unavailable { reason: "its queue is full".to_owned() })
-            }
-            Err(TrySendError::Closed(_)) => Err(self.writing.stopped()),
-        }
+        self.queue.commits()
     }
 }
 
-/// Runs the sequencer. It has its own thread and runtime, so that nothing delays it.
-fn sequence(
+/// Opens the session that writes, reports the result to `opened`, and stores appends until the log is closed. It has its
+/// own runtime, so that nothing delays it.
+fn write_log(
     target: &Target,
     options: &Options,
-    requests: mpsc::Receiver<Request>,
-    state: Arc<SequencerState>,
-    opened: oneshot::Sender<Result<watch::Receiver<Head>, OpenError>>,
+    opened: oneshot::Sender<Result<(AppendQueue, watch::Receiver<Head>), OpenError>>,
 ) {
     let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
         Ok(runtime) => runtime,
-        Err(error) => {
-            let _ = opened.send(Err(OpenError::Unavailable(error.to_string())));
-            return;
-        }
+        Err(error) => return drop(opened.send(Err(error.into()))),
     };
-    runtime.block_on(async {
-        match Sequencer::open(target, options, requests, state).await {
-            // If the caller no longer waits, its queue is closed too, and the sequencer ends
-            // immediately.
-            Ok(sequencer) => {
-                let _ = opened.send(Ok(sequencer.heads()));
-                sequencer.run().await;
-            }
-            Err(error) => drop(opened.send(Err(error))),
+    match runtime.block_on(WritingSession::open(target)) {
+        Ok((session, tip)) => {
+            let (sequencer, queue) = Sequencer::new(tip, options);
+            // If the caller no longer waits, this closes the queue, and the session ends immediately.
+            let _ = opened.send(Ok((queue, sequencer.heads())));
+            runtime.block_on(session.run(sequencer));
         }
-    });
+        Err(error) => drop(opened.send(Err(error))),
+    }
 }
 
 impl AppendLog for PostgresLog {
     fn append(&self, append: Append) -> BoxFuture<'static, Result<Appended, AppendError>> {
-        self.submit(Checked::new(append))
+        self.queue.append(append, payload::check)
     }
 
     fn stop_reason(&self) -> Option<String> {
-        let has_ended = || self.writing.queue.as_ref().is_none_or(mpsc::Sender::is_closed);
-        let thread_ended = || has_ended().then(|| "its thread ended".to_owned());
-        self.writing.state.stopped.get().cloned().or_else(thread_ended)
+        self.queue.stop_reason()
     }
 
     fn commits_alone(&self) -> BoxFuture<'_, Result<bool, ReadError>> {
@@ -274,23 +183,5 @@ impl ReadLog for Reading {
 
     fn subscribe(&self, from: Position) -> Subscription {
         Subscription::new(Arc::new(self.clone()), self.heads.clone(), from)
-    }
-}
-
-impl Writing {
-    fn stopped(&self) -> AppendError {
-        let reason = self.state.stopped.get().cloned();
-        AppendError::Stopped { reason: reason.unwrap_or_else(|| "its thread ended".to_owned()) }
-    }
-}
-
-impl Drop for Writing {
-    fn drop(&mut self) {
-        self.queue = None;
-        if let Some(thread) = self.thread.take()
-            && thread.join().is_err()
-        {
-            tracing::error!("the sequencer's thread panicked");
-        }
     }
 }

@@ -123,8 +123,8 @@ impl Target {
 
     async fn is_primary(&self) -> Result<bool, OpenError> {
         let mut db = self.connect().await?;
-        let (is_primary,): (bool,) =
-            sqlx::query_as("SELECT NOT pg_is_in_recovery()").fetch_one(&mut db).await?;
+        let is_primary: bool =
+            sqlx::query_scalar("SELECT NOT pg_is_in_recovery()").fetch_one(&mut db).await?;
         db.close().await?;
         Ok(is_primary)
     }
@@ -144,7 +144,7 @@ impl Target {
     pub(crate) async fn sequencer(&self) -> Result<PgConnection, OpenError> {
         let mut db = self.connect().await?;
         check_server(&mut db).await?;
-        let (locked,): (bool,) = sqlx::query_as(TRY_LOCK).fetch_one(&mut db).await?;
+        let locked: bool = sqlx::query_scalar(TRY_LOCK).fetch_one(&mut db).await?;
         if !locked {
             return Err(OpenError::Locked { path: PathBuf::from(&self.name) });
         }
@@ -249,10 +249,11 @@ async fn check_server(db: &mut PgConnection) -> Result<(), OpenError> {
 
 /// Creates the tables if there are none, in one transaction.
 async fn create_tables(db: &mut PgConnection) -> Result<(), OpenError> {
-    let (exists,): (bool,) =
-        sqlx::query_as("SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'strongroom_log')")
-            .fetch_one(&mut *db)
-            .await?;
+    let exists: bool = sqlx::query_scalar(
+        "SELECT EXISTS (SELECT FROM pg_namespace WHERE nspname = 'strongroom_log')",
+    )
+    .fetch_one(&mut *db)
+    .await?;
     if !exists {
         let mut transaction = db.begin().await?;
         sqlx::raw_sql(SCHEMA).execute(&mut *transaction).await?;
@@ -263,7 +264,7 @@ async fn create_tables(db: &mut PgConnection) -> Result<(), OpenError> {
 
 /// Warns if the login could remove the database's own protection of the log.
 async fn warn_if_owner(db: &mut PgConnection) -> Result<(), OpenError> {
-    let (is_owner,): (bool,) = sqlx::query_as(
+    let is_owner: bool = sqlx::query_scalar(
         "SELECT pg_has_role(nspowner, 'MEMBER') FROM pg_namespace WHERE nspname = 'strongroom_log'",
     )
     .fetch_one(db)

@@ -7,18 +7,8 @@ use sqlx::postgres::PgConnection;
 use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
-use crate::sql::{hash, integer, position};
+use crate::sql::{check_last_rows, hash, integer, position, range_end};
 use crate::tree::{Source, Tree, check_width, leaf_hashes};
-
-pub(crate) async fn head(db: &mut PgConnection) -> Result<TreeHead, ReadError> {
-    let query = sqlx::query_as("SELECT position, root FROM strongroom_log.head WHERE id = 1");
-    let (stored_position, root): (i64, Vec<u8>) = query
-        .fetch_optional(db)
-        .await?
-        .ok_or_else(|| ReadError::corrupt(Position::START, "the head row is missing"))?;
-    let position = position(stored_position)?;
-    Ok(TreeHead { size: position.get(), root: hash(&root, position)? })
-}
 
 /// The hashes of tiles in a log with `durable` entries.
 pub(crate) async fn tiles(
@@ -40,7 +30,9 @@ async fn hashes(
 ) -> Result<Vec<Digest>, ReadError> {
     match Source::of(tile, durable)? {
         Source::LeafTile { index, width } => {
-            let stored = leaf_tile(db, index).await?;
+            let sql = "SELECT hashes FROM strongroom_log.leaf_tiles WHERE number = $1";
+            let stored: Option<Vec<u8>> =
+                sqlx::query_scalar(sql).bind(integer(index)).fetch_optional(db).await?;
             // If the row is missing, `check_width` reports it.
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
@@ -50,7 +42,7 @@ async fn hashes(
                  ORDER BY position",
             )
             .bind(integer(first.get()))
-            .bind(end(first.get(), width))
+            .bind(range_end(first.get(), width))
             .fetch_all(db)
             .await?;
             Ok(entries.iter().map(|(entry,)| leaf_hash(entry)).collect())
@@ -62,7 +54,7 @@ async fn hashes(
             )
             .bind(i16::from(level))
             .bind(integer(first))
-            .bind(end(first, width))
+            .bind(range_end(first, width))
             .fetch_all(db)
             .await?;
             stored.iter().map(|(bytes,)| hash(bytes, durable)).collect()
@@ -70,23 +62,13 @@ async fn hashes(
     }
 }
 
-pub(crate) async fn leaf_tile(
-    db: &mut PgConnection,
-    index: u64,
-) -> Result<Option<Vec<u8>>, ReadError> {
-    let query = sqlx::query_as("SELECT hashes FROM strongroom_log.leaf_tiles WHERE number = $1");
-    let row: Option<(Vec<u8>,)> = query.bind(integer(index)).fetch_optional(db).await?;
-    Ok(row.map(|(hashes,)| hashes))
-}
-
-/// The end of a range with `width` numbers.
-fn end(first: u64, width: usize) -> i64 {
-    integer(first.saturating_add(u64::try_from(width).unwrap_or(u64::MAX)))
-}
-
 /// The tree of an existing log, compared with the root in the head row.
-pub(crate) async fn reopen(db: &mut PgConnection) -> Result<Tree, ReadError> {
-    let head = head(db).await?;
+pub(crate) async fn reopen(db: &mut PgConnection, head: TreeHead) -> Result<Tree, ReadError> {
+    let last_tile = sqlx::query_scalar("SELECT max(number) FROM strongroom_log.leaf_tiles");
+    let last_tile = last_tile.fetch_one(&mut *db).await?;
+    let last_subtrees =
+        sqlx::query_as("SELECT level, max(number) FROM strongroom_log.subtrees GROUP BY level");
+    check_last_rows(head.size, last_tile, last_subtrees.fetch_all(&mut *db).await?)?;
     let needed = Tree::needed(head.size);
     let hashes = tiles(db, &needed, position(integer(head.size))?).await?;
     Tree::reopen(head, &needed.into_iter().zip(hashes).collect::<Tiles>())

@@ -2,19 +2,19 @@
 //! callers, which share one transaction and one fsync. After a failed fsync the committer never
 //! tries again, because the disk's contents are unknown until the log is reopened and verified.
 
-use std::sync::Arc;
-use std::sync::atomic::Ordering;
-
 use rusqlite::{Connection, params};
-use strongroom_ledger::{Digest, Head};
-use tokio::sync::watch;
+use strongroom_ledger::Head;
 
-use super::preparer::{Batch, IdempotencyKey};
-use super::sequencer::Fatal;
-use super::{State, WriteLock, tree};
-use crate::append::StoredOutcome;
+use super::{WriteLock, query, tree};
+use crate::append::Idempotency;
+use crate::log::RawOutcome;
 use crate::read::ReadError;
-use crate::tip::Row;
+use crate::sequencer::{OutcomesByKey, Sequencer};
+use crate::sql::integer;
+use crate::tip::{Checked, Row, Tip};
+
+/// Only a batch with a single append is larger.
+const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 
 /// [`INSERT_MANY`] inserts so many rows. The rest of a batch is inserted row by row.
 const ROWS_PER_INSERT: usize = 16;
@@ -30,71 +30,81 @@ const INSERT_ONE: &str = "INSERT INTO entries VALUES (?,?,?)";
 const INSERT_MANY: &str = "INSERT INTO entries VALUES (?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),
   (?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?)";
 
+/// An error that stops the log for good.
+#[derive(Debug, thiserror::Error)]
+enum Fatal {
+    #[error("SQLite failed: {0}")]
+    Sqlite(#[from] rusqlite::Error),
+    #[error("{0}")]
+    Read(#[from] ReadError),
+}
+
 pub(crate) struct Committer {
     db: Connection,
-    heads: watch::Sender<Head>,
-    state: Arc<State>,
     /// About how much the WAL has that the database lacks.
     wal_bytes: usize,
     _lock: WriteLock,
 }
 
 impl Committer {
-    pub(crate) fn new(
-        db: Connection,
-        lock: WriteLock,
-        heads: watch::Sender<Head>,
-        state: Arc<State>,
-    ) -> Self {
+    pub(crate) fn new(db: Connection, lock: WriteLock) -> Self {
         db.set_prepared_statement_cache_capacity(32);
-        Self { db, heads, state, wal_bytes: 0, _lock: lock }
+        Self { db, wal_bytes: 0, _lock: lock }
     }
 
-    /// Stores a batch in one transaction with one fsync. Its appends can be answered afterwards.
-    ///
-    /// A crash before the commit leaves nothing of the batch. Readers get the new head only after
-    /// the commit, so they never see an entry that a crash could take back.
-    pub(crate) fn store(&mut self, batch: &Batch) -> Result<(), Fatal> {
+    /// Stores batches until the log is closed or something fails. It blocks, so it needs a thread of its own.
+    pub(crate) fn run(mut self, mut sequencer: Sequencer) {
+        while sequencer.wait_blocking() {
+            if let Err(fatal) = self.store_batch(&mut sequencer) {
+                return sequencer.stop(fatal.to_string());
+            }
+        }
+        if let Err(fatal) = self.checkpoint() {
+            sequencer.stop(fatal.to_string());
+        }
+    }
+
+    /// Stores the queued appends in one transaction with one fsync. A crash before the commit leaves nothing of them.
+    fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), Fatal> {
         if self.wal_bytes > MAX_WAL_BYTES {
             self.checkpoint()?;
         }
+        sequencer.take_queued(MAX_BATCH_BYTES, Checked::weight);
         self.execute("BEGIN IMMEDIATE")?;
+        let mut answered = OutcomesByKey::new();
+        for request in sequencer.keys() {
+            let stored = query::outcome(&self.db, &request.caller, &request.key)?;
+            answered.extend(stored.map(|stored| (request.name(), stored)));
+        }
+        let batch = sequencer.decide(answered);
         self.insert_entries(&batch.rows)?;
-        batch.outcomes.iter().try_for_each(|(key, stored)| self.insert_outcome(key, stored))?;
-        // The hashes of the log's Merkle tree that are complete with these entries.
+        batch.outcomes.iter().try_for_each(|outcome| self.insert_outcome(outcome))?;
         tree::store(&self.db, &batch.completed_hashes)?;
         // A batch without entries doesn't move the head. It may have answers to refused requests.
-        if let Some((head, root)) = batch.end {
-            self.set_head(head, root)?;
+        if !batch.rows.is_empty() {
+            self.set_head(&batch.tip)?;
         }
         self.execute("COMMIT")?;
-        self.state.commits.fetch_add(1, Ordering::Relaxed);
-        if let Some((head, _root)) = batch.end {
-            self.heads.send_replace(head);
-        }
         let bytes = batch.rows.iter().map(|row| row.entry.len() + row.payload.len());
         self.wal_bytes += bytes.sum::<usize>() + BATCH_OVERHEAD;
+        sequencer.confirm(batch);
         Ok(())
     }
 
     /// Copies the WAL into the database. SQLite calls this a checkpoint, which has nothing to do
     /// with the log's signed checkpoints. Its automatic one wouldn't report a failed fsync.
-    pub(crate) fn checkpoint(&mut self) -> Result<(), Fatal> {
+    fn checkpoint(&mut self) -> Result<(), Fatal> {
         self.wal_bytes = 0;
         self.db.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()))?;
         Ok(())
     }
 
-    fn insert_outcome(
-        &self,
-        (caller, key): &IdempotencyKey,
-        stored: &StoredOutcome,
-    ) -> Result<(), Fatal> {
-        let position = stored.position.map(|position| crate::sql::integer(position.get()));
-        let request = stored.request_sha256.as_bytes();
+    fn insert_outcome(&self, answer: &RawOutcome) -> Result<(), Fatal> {
+        let Idempotency { caller, key, request_sha256, outcome } = &answer.idempotency;
+        let position = answer.position.map(|position| integer(position.get()));
         self.db
             .prepare_cached("INSERT INTO outcomes VALUES (?1, ?2, ?3, ?4, ?5)")?
-            .execute(params![caller, key, request, stored.outcome, position])?;
+            .execute(params![caller, key, request_sha256.as_bytes(), outcome, position])?;
         Ok(())
     }
 
@@ -109,31 +119,22 @@ impl Committer {
 
     fn insert_rows(&self, sql: &str, rows: &[Row]) -> Result<(), Fatal> {
         let mut statement = self.db.prepare_cached(sql)?;
-        let mut parameter = 0;
-        let mut next_parameter = || {
-            parameter += 1;
-            parameter
-        };
-        for row in rows {
-            let position = crate::sql::integer(row.head.position.get());
-            statement.raw_bind_parameter(next_parameter(), position)?;
-            statement.raw_bind_parameter(next_parameter(), row.entry.as_slice())?;
-            statement.raw_bind_parameter(next_parameter(), row.payload.as_slice())?;
+        for (row, parameter) in rows.iter().zip((1_usize..).step_by(3)) {
+            statement.raw_bind_parameter(parameter, integer(row.head.position.get()))?;
+            statement.raw_bind_parameter(parameter + 1, row.entry.as_slice())?;
+            statement.raw_bind_parameter(parameter + 2, row.payload.as_slice())?;
         }
         statement.raw_execute()?;
         Ok(())
     }
 
-    fn set_head(&self, head: Head, root: Digest) -> Result<(), Fatal> {
-        let Head { position, leaf } = head;
+    fn set_head(&self, tip: &Tip) -> Result<(), Fatal> {
+        let Head { position, leaf } = tip.head;
+        let root = tip.tree_head().root;
         let changed = self
             .db
             .prepare_cached("UPDATE head SET position = ?1, leaf = ?2, root = ?3 WHERE id = 1")?
-            .execute(params![
-                crate::sql::integer(position.get()),
-                leaf.as_bytes(),
-                root.as_bytes()
-            ])?;
+            .execute(params![integer(position.get()), leaf.as_bytes(), root.as_bytes()])?;
         if changed == 1 {
             Ok(())
         } else {

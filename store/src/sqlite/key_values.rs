@@ -5,13 +5,10 @@ use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rusqlite::types::{ToSqlOutput, ValueRef};
-use rusqlite::{Connection, OptionalExtension, Row, ToSql, TransactionBehavior, params_from_iter};
+use rusqlite::{Connection, OptionalExtension, Row, TransactionBehavior, params, params_from_iter};
 
 use super::{schema, sync_directory};
-use crate::key_values::{
-    Argument, Change, GET, KeyValues, KeyValuesError, LIST, Statement, StoredValue, end, sorted,
-};
+use crate::key_values::{Change, GET, KeyValues, KeyValuesError, LIST, StoredValue, end, sorted};
 use crate::log::BoxFuture;
 use crate::open::OpenError;
 
@@ -85,9 +82,11 @@ impl KeyValues for SqliteKeyValues {
 /// Returns `false`, and changes nothing, if a value isn't as the caller has read it.
 fn write(db: &mut Connection, changes: &[Change]) -> rusqlite::Result<bool> {
     let transaction = db.transaction_with_behavior(TransactionBehavior::Immediate)?;
-    for change in changes {
-        let Statement { sql, arguments } = change.statement();
-        let mut prepared = transaction.prepare_cached(&with_sqlite_parameters(sql))?;
+    for Change { key, expected_version, version, value, statement } in changes {
+        let mut prepared = transaction.prepare_cached(&with_sqlite_parameters(statement))?;
+        let arguments = params![key, expected_version, version, value];
+        // SQLite refuses arguments after the last one that the statement uses.
+        let arguments = arguments.iter().take(prepared.parameter_count());
         if prepared.execute(params_from_iter(arguments))? == 0 {
             return Ok(false);
         }
@@ -103,14 +102,4 @@ fn with_sqlite_parameters(sql: &str) -> String {
 
 fn read_stored(row: &Row<'_>) -> rusqlite::Result<StoredValue> {
     Ok(StoredValue { key: row.get(0)?, version: row.get(1)?, value: row.get(2)? })
-}
-
-impl ToSql for Argument<'_> {
-    fn to_sql(&self) -> rusqlite::Result<ToSqlOutput<'_>> {
-        Ok(ToSqlOutput::Borrowed(match self {
-            Self::Text(text) => ValueRef::Text(text.as_bytes()),
-            Self::Bytes(bytes) => ValueRef::Blob(bytes),
-            Self::Number(number) => ValueRef::Integer(*number),
-        }))
-    }
 }

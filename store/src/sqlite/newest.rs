@@ -5,7 +5,6 @@ use std::sync::{Mutex, PoisonError};
 
 use strongroom_ledger::Position;
 
-use super::query::Page;
 use crate::read::{Continuity, PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 
 /// Entries without a gap, up to the last one that a subscription has read.
@@ -46,6 +45,12 @@ impl NewestEntries {
     }
 }
 
+#[derive(Default)]
+struct Page {
+    records: Vec<Record>,
+    bytes: usize,
+}
+
 impl Page {
     /// Adds another page. Begins again with it if it doesn't follow, or if there is too much.
     fn join(&mut self, page: &[Record]) -> Result<(), ReadError> {
@@ -63,7 +68,8 @@ impl Page {
             _ => *self = Self::default(),
         }
         for record in page {
-            self.push(record.clone());
+            self.bytes += record.bytes.len() + record.payload.len();
+            self.records.push(record.clone());
         }
         Ok(())
     }
@@ -72,9 +78,9 @@ impl Page {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::conformance::MemoryLog;
     use crate::conformance::append_after;
     use crate::log::{AppendLog as _, ReadLog as _};
-    use crate::memory::MemoryLog;
     use strongroom_ledger::{ChainError, Digest};
 
     async fn four_entries() -> Vec<Record> {

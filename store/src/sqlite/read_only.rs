@@ -88,7 +88,7 @@ fn immutable(path: &Path) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::conformance::append_after;
+    use crate::conformance::{BlockingLog as _, append_after};
     use crate::log::ReadLog as _;
     use crate::sqlite::{SqliteLog, query};
     use std::os::unix::fs::symlink;
@@ -114,7 +114,7 @@ mod tests {
     fn a_log_on_a_read_only_medium_can_be_verified() {
         let (_folder, path) = sealed();
         let db = open(&path, true).unwrap();
-        assert_eq!(query::verify_all(&db).unwrap().position.get(), 1);
+        assert_eq!(query::verified_tip(&db).unwrap().head.position.get(), 1);
     }
 
     #[test]

@@ -126,20 +126,19 @@ pub(crate) fn enable_wal(db: &Connection) -> Result<(), OpenError> {
 fn rewrite_wal(log: &Path) -> Result<(), OpenError> {
     let mut wal_path = log.as_os_str().to_owned();
     wal_path.push("-wal");
-    let unavailable = |error: std::io::Error| OpenError::Unavailable(error.to_string());
     let file = match OpenOptions::new().read(true).write(true).open(wal_path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(()),
-        opened => opened.map_err(unavailable)?,
+        opened => opened?,
     };
     let mut buffer = vec![0; WAL_CHUNK_BYTES];
     let mut offset = 0;
     loop {
-        let length = file.read_at(&mut buffer, offset).map_err(unavailable)?;
+        let length = file.read_at(&mut buffer, offset)?;
         let Some(chunk) = buffer.get(..length).filter(|chunk| !chunk.is_empty()) else { break };
-        file.write_all_at(chunk, offset).map_err(unavailable)?;
+        file.write_all_at(chunk, offset)?;
         offset = offset.saturating_add(u64::try_from(length).unwrap_or(u64::MAX));
     }
-    file.sync_all().map_err(unavailable)
+    Ok(file.sync_all()?)
 }
 
 /// Opens a connection that can't write.

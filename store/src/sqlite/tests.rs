@@ -7,7 +7,10 @@ use tempfile::TempDir;
 
 use super::{SqliteLog, query, schema};
 use crate::append::AppendError;
-use crate::conformance::{append_after, append_payloads, end_of, long_payload, verify};
+use crate::conformance::{
+    BlockingAudit as _, BlockingLog as _, append_after, append_payloads, end_of, long_payload,
+    verify,
+};
 use crate::log::{AppendLog, ReadLog};
 use crate::open::{OpenError, Options};
 use crate::read::ReadError;
@@ -118,8 +121,10 @@ async fn a_missing_entry_is_found() {
 
 #[tokio::test]
 async fn a_missing_end_is_found() {
-    for verdict in verdicts("DELETE FROM entries WHERE position = 6").await {
-        assert!(matches!(verdict, ReadError::Corrupt { position, .. } if position == at(6)));
+    let verdicts = verdicts("DELETE FROM entries WHERE position = 6").await;
+    // An audit names the last entry that is there.
+    for (verdict, expected) in verdicts.into_iter().zip([6, 6, 5]) {
+        assert!(matches!(verdict, ReadError::Corrupt { position, .. } if position == at(expected)));
     }
 }
 
@@ -170,7 +175,7 @@ fn a_head_that_does_not_match_and_an_added_entry_are_found() {
         place.tamper(sql);
         let opened = SqliteLog::open(place.path()).map(drop);
         assert!(matches!(opened, Err(OpenError::Damaged(_))), "{sql}: {opened:?}");
-        let audit = SqliteAudit::open_read_only(place.path()).unwrap();
+        let mut audit = SqliteAudit::open_read_only(place.path()).unwrap();
         assert!(audit.verify_all().is_err(), "{sql}");
     }
 }
@@ -260,7 +265,7 @@ async fn a_log_can_be_audited_and_exported_while_it_is_written() {
     let place = Place::new();
     place.with_six();
     let log = place.open();
-    let audit = SqliteAudit::open_read_only(place.path()).unwrap();
+    let mut audit = SqliteAudit::open_read_only(place.path()).unwrap();
     log.append(append_after(log.head(), &["a"])).await.unwrap();
     assert_eq!(audit.verify_all().unwrap(), log.head());
     assert_eq!(audit.read_from(at(7), 10).unwrap().len(), 1);

@@ -1,33 +1,20 @@
 //! The tables with the hashes of the log's Merkle tree, so that a proof needn't read all entries.
 //! `leaf_tiles` has the leaves, 256 in each row. `subtrees` has the hash over each 256 leaves, over
 //! each 256², and so on. Only what is full is stored, because it never changes. The leaves after it
-//! are computed from their entries. [`Audit`] compares both tables with all entries.
+//! are computed from their entries.
 
 use rusqlite::{Connection, OptionalExtension, params};
 use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
-use crate::sql::integer;
-use crate::tree::{
-    CompletedHashes, LeafTile, Source, Subtree, Tree, check_width, damaged, leaf_hashes,
-};
+use crate::sql::{check_last_rows, hash, integer, position, range_end};
+use crate::tree::{CompletedHashes, Source, Subtree, Tree, check_width, leaf_hashes};
 
-const HEAD: &str = "SELECT position, root FROM head WHERE id = 1";
 const LEAF_TILE: &str = "SELECT hashes FROM leaf_tiles WHERE number = ?1";
 const LEAVES: &str =
     "SELECT entry FROM entries WHERE position >= ?1 AND position < ?2 ORDER BY position";
 const SUBTREES: &str = "SELECT hash FROM subtrees
   WHERE level = ?1 AND number >= ?2 AND number < ?3 ORDER BY number";
-
-pub(crate) fn head(db: &Connection) -> Result<TreeHead, ReadError> {
-    let (stored_position, root): (i64, Vec<u8>) = db
-        .prepare_cached(HEAD)?
-        .query_row([], |row| Ok((row.get(0)?, row.get(1)?)))
-        .optional()?
-        .ok_or_else(|| ReadError::corrupt(Position::START, "the head row is missing"))?;
-    let position = crate::sql::position(stored_position)?;
-    Ok(TreeHead { size: position.get(), root: crate::sql::hash(&root, position)? })
-}
 
 /// Must be called in the transaction that stores the entries.
 pub(crate) fn store(
@@ -68,144 +55,30 @@ fn hashes(db: &Connection, tile: Tile, durable: Position) -> Result<Vec<Digest>,
             stored.map_or(Ok(Vec::new()), |bytes| leaf_hashes(index, &bytes, width))
         }
         Source::Entries { first, width } => {
-            let range = params![integer(first.get()), end(first.get(), width)];
+            let range = params![integer(first.get()), range_end(first.get(), width)];
             let mut statement = db.prepare_cached(LEAVES)?;
-            let mut rows = statement.query(range)?;
-            let mut hashes = Vec::with_capacity(width);
-            while let Some(row) = rows.next()? {
-                hashes.push(leaf_hash(row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?));
-            }
-            Ok(hashes)
+            let entries = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;
+            entries.map(|entry| Ok(leaf_hash(&entry?))).collect()
         }
         Source::Subtrees { level, first, width } => {
-            let range = params![level, integer(first), end(first, width)];
+            let range = params![level, integer(first), range_end(first, width)];
             let mut statement = db.prepare_cached(SUBTREES)?;
-            let mut rows = statement.query(range)?;
-            let mut hashes = Vec::with_capacity(width);
-            while let Some(row) = rows.next()? {
-                let bytes = row.get_ref(0)?.as_blob().map_err(rusqlite::Error::from)?;
-                hashes.push(crate::sql::hash(bytes, durable)?);
-            }
-            Ok(hashes)
+            let hashes = statement.query_map(range, |row| row.get::<_, Vec<u8>>(0))?;
+            hashes.map(|bytes| hash(&bytes?, durable)).collect()
         }
     }
-}
-
-fn end(first: u64, width: usize) -> i64 {
-    integer(first.saturating_add(u64::try_from(width).unwrap_or(u64::MAX)))
 }
 
 /// The tree of an existing log, compared with the root in the head row.
-pub(crate) fn reopen(db: &Connection) -> Result<Tree, ReadError> {
-    let head = head(db)?;
-    check_last_rows(db, head.size)?;
+pub(crate) fn reopen(db: &Connection, head: TreeHead) -> Result<Tree, ReadError> {
+    let last_tile = db.query_row("SELECT max(number) FROM leaf_tiles", [], |row| row.get(0))?;
+    let mut statement = db.prepare("SELECT level, max(number) FROM subtrees GROUP BY level")?;
+    let last_subtrees = statement.query_map([], |row| row.try_into())?;
+    check_last_rows(head.size, last_tile, last_subtrees.collect::<Result<_, _>>()?)?;
     let needed = Tree::needed(head.size);
-    let durable = crate::sql::position(integer(head.size))?;
+    let durable = position(integer(head.size))?;
     let hashes = tiles(db, &needed, durable)?;
     Tree::reopen(head, &needed.into_iter().zip(hashes).collect::<Tiles>())
-}
-
-/// Checks that the tables end where the tree of `size` entries does. A missing or additional row
-/// would stop a later append.
-fn check_last_rows(db: &Connection, size: u64) -> Result<(), ReadError> {
-    let last_tile: Option<i64> =
-        db.query_row("SELECT max(number) FROM leaf_tiles", [], |row| row.get(0))?;
-    let mut statement = db.prepare("SELECT max(number) FROM subtrees WHERE level = ?1")?;
-    for level in 1..=8_u8 {
-        // A full subtree of this level has 256^level leaves.
-        let expected = size.checked_shr(u32::from(level) * 8).unwrap_or(0).checked_sub(1);
-        let expected = expected.map(integer);
-        let last_subtree: Option<i64> = statement.query_row([level], |row| row.get(0))?;
-        if last_subtree != expected {
-            let reason =
-                format!("the last subtree of level {level} is {last_subtree:?}, not {expected:?}");
-            return Err(damaged(size, &reason));
-        }
-        // Each subtree of level 1 has the 256 leaves of a leaf tile.
-        if level == 1 && last_tile != expected {
-            let reason = format!("the last leaf tile is {last_tile:?}, not {expected:?}");
-            return Err(damaged(size, &reason));
-        }
-    }
-    Ok(())
-}
-
-/// Compares the tree's tables with the entries.
-pub(crate) struct Audit<'a> {
-    db: &'a Connection,
-    tree: Tree,
-    /// The number of full leaf tiles so far.
-    leaf_tiles: i64,
-    /// The number of full subtrees so far.
-    subtrees: i64,
-}
-
-impl<'a> Audit<'a> {
-    pub(crate) fn new(db: &'a Connection) -> Self {
-        Self { db, tree: Tree::new(), leaf_tiles: 0, subtrees: 0 }
-    }
-
-    /// Adds the next entry's leaf, and compares what it completes with the tables.
-    pub(crate) fn push(&mut self, leaf: Digest) -> Result<(), ReadError> {
-        self.tree.push(leaf);
-        let CompletedHashes { leaf_tiles, subtrees } = self.tree.take_completed_hashes();
-        leaf_tiles.iter().try_for_each(|tile| self.check_leaf_tile(tile))?;
-        subtrees.iter().try_for_each(|subtree| self.check_subtree(*subtree))
-    }
-
-    fn check_leaf_tile(&mut self, tile: &LeafTile) -> Result<(), ReadError> {
-        self.leaf_tiles += 1;
-        let stored: Option<Vec<u8>> = self
-            .db
-            .prepare_cached(LEAF_TILE)?
-            .query_row([integer(tile.index)], |row| row.get(0))
-            .optional()?;
-        if stored.as_deref() == Some(tile.bytes().as_slice()) {
-            return Ok(());
-        }
-        let reason = format!("leaf tile {} doesn't match the entries", tile.index);
-        Err(damaged(self.tree.head().size, &reason))
-    }
-
-    fn check_subtree(&mut self, subtree: Subtree) -> Result<(), ReadError> {
-        self.subtrees += 1;
-        let Subtree { level, index, hash } = subtree;
-        let stored: Option<Vec<u8>> = self
-            .db
-            .prepare_cached("SELECT hash FROM subtrees WHERE level = ?1 AND number = ?2")?
-            .query_row(params![level, integer(index)], |row| row.get(0))
-            .optional()?;
-        if stored.as_deref() == Some(hash.as_bytes().as_slice()) {
-            return Ok(());
-        }
-        let reason = format!("subtree {index} of level {level} doesn't match the entries");
-        Err(damaged(self.tree.head().size, &reason))
-    }
-
-    /// Compares the root after the last entry, and checks that the tables have no additional rows.
-    pub(crate) fn finish(self) -> Result<(), ReadError> {
-        let computed = self.tree.head();
-        let row = head(self.db)?;
-        if row != computed {
-            let reason = format!(
-                "the head row has root {}, but the entries give {}",
-                row.root, computed.root
-            );
-            return Err(damaged(computed.size, &reason));
-        }
-        let counts = "SELECT (SELECT count(*) FROM leaf_tiles), (SELECT count(*) FROM subtrees)";
-        let (leaf_tiles, subtrees): (i64, i64) =
-            self.db.query_row(counts, [], |row| Ok((row.get(0)?, row.get(1)?)))?;
-        if leaf_tiles != self.leaf_tiles || subtrees != self.subtrees {
-            let reason = format!(
-                "{leaf_tiles} leaf tiles and {subtrees} subtrees are stored, but the entries give {} \
-                 and {}",
-                self.leaf_tiles, self.subtrees
-            );
-            return Err(damaged(computed.size, &reason));
-        }
-        Ok(())
-    }
 }
 
 #[cfg(test)]
@@ -217,13 +90,12 @@ mod tests {
     use tempfile::TempDir;
 
     use crate::append::ENTRIES_LIMIT;
-    use crate::conformance::append_after;
+    use crate::conformance::{BlockingLog as _, append_after};
     use crate::log::{AppendLog, ReadLog};
     use crate::open::OpenError;
     use crate::proof::{consistency, inclusion, tree_head};
     use crate::read::ReadError;
     use crate::sqlite::SqliteLog;
-    use crate::sqlite::audit::SqliteAudit;
 
     /// A closed log with `entries` entries, and its tree.
     async fn log_of(entries: usize) -> (TempDir, PathBuf, TreeHead) {
@@ -281,8 +153,6 @@ mod tests {
             let opened = SqliteLog::open(&path).map(drop);
             let Err(OpenError::Damaged(damage)) = opened else { panic!("{sql}: {opened:?}") };
             assert!(is_damage(&damage), "{sql}: {damage}");
-            let audit = SqliteAudit::open_read_only(&path).unwrap().verify_all().unwrap_err();
-            assert!(is_damage(&audit), "{sql}: {audit}");
         }
     }
 

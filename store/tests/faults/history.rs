@@ -9,12 +9,13 @@
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
-use strongroom_store::conformance::{append_after, append_payloads, end_of};
 use strongroom_store::ledger::Digest;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, Options,
     PAGE_LIMIT, Position, ReadError, ReadLog, Record, SqliteLog,
 };
+use strongroom_test_log::BlockingLog as _;
+use strongroom_test_log::{append_after, append_payloads, end_of};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 
@@ -80,12 +81,6 @@ impl History {
             report: Report::default(),
             trace: Vec::new(),
         }
-    }
-
-    /// Whether a batch is prepared while another one is stored. Then the order of reads doesn't
-    /// depend only on the seed.
-    pub(crate) fn overlaps(&self) -> bool {
-        self.options.batch == 2
     }
 
     /// Adds a step to the trace. It contains no paths, so the same history always has the same

@@ -1,8 +1,7 @@
 //! Simulates logs on failing disks: thousands of histories, each from a seed. SQLite, the sequencer
-//! and its threads are real. Only the file system below SQLite is simulated.
+//! and its thread are real. Only the file system below SQLite is simulated.
 //!
-//! In a third of the histories the sequencer prepares a batch while it stores another one. There
-//! the order of reads also depends on the threads. Everything else depends only on the seed.
+//! Everything depends only on the seed.
 //!
 //! A broken rule prints its seed. `STRONGROOM_SEED=n cargo test -p strongroom-store --test faults`
 //! runs only that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
@@ -101,7 +100,7 @@ fn acknowledged_entries_survive_disk_faults() {
 
 #[test]
 fn a_seed_is_one_history() {
-    for seed in (0..30).filter(|seed| !History::new(*seed).overlaps()) {
+    for seed in 0..30 {
         let first = run(seed).unwrap();
         let again = run(seed).unwrap();
         assert_eq!(first.1, again.1, "seed {seed}");

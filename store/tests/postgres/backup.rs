@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use strongroom_store::conformance::append_after;
 use strongroom_store::{AppendLog, Options, PostgresAudit, RawLog, ReadLog};
+use strongroom_test_log::append_after;
+use strongroom_test_log::{audit_all, verify_all};
 
 use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
@@ -14,7 +15,7 @@ async fn check_backup(url: &str, before: &Acknowledged) {
     check(url, before).await;
     let log = open(url).await;
     log.append(append_after(log.head(), &["later"])).await.unwrap();
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -60,6 +61,6 @@ async fn a_base_backup_under_load_starts_as_a_server_of_its_own() {
     }
     // The original isn't affected by changes of its copy.
     let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
-    assert_eq!(audit.verify_all().await.unwrap(), audit.head().await.unwrap());
+    assert_eq!(audit_all(&mut audit).await.unwrap(), audit.head().await.unwrap());
     check(&url, &writer.acknowledged).await;
 }

@@ -3,11 +3,12 @@
 
 use sqlx::Connection;
 use sqlx::postgres::PgConnection;
-use strongroom_store::conformance::{
-    append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,
-};
 use strongroom_store::ledger::PAYLOAD_LIMIT;
 use strongroom_store::{AppendError, AppendLog, LogLocation, Options, PostgresLog, ReadLog};
+use strongroom_test_log::verify_all;
+use strongroom_test_log::{
+    append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,
+};
 
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
@@ -59,7 +60,7 @@ async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
     for payload in payloads {
         log.append(append_payloads(log.head(), [payload.to_vec()])).await.unwrap();
     }
-    let records = strongroom_store::conformance::verify(&log).await;
+    let records = strongroom_test_log::verify(&log).await;
     assert!(records.iter().map(|record| record.payload.as_slice()).eq(payloads));
     let deep = [b"[".repeat(200_000), b"]".repeat(200_000)].concat();
     for payload in [b"[x]".as_slice(), b"[\"\xff\"]", &deep] {
@@ -67,7 +68,7 @@ async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
         assert!(matches!(refused, Err(AppendError::Invalid { .. })), "{refused:?}");
     }
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }
 
 /// Programs that use postgres-es read this view.
@@ -117,7 +118,7 @@ async fn a_url_opens_as_a_log_and_for_audit() {
     assert_eq!(audit.raw_after(1, 10).await.unwrap(), []);
 }
 
-/// Each append has its own batch, which is prepared while the previous one is stored.
+/// Each append has its own batch.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
     let log = fresh(&Options { batch: 1, ..Options::default() }).await;
@@ -137,7 +138,7 @@ async fn a_key_is_used_once_however_many_ask_at_the_same_time() {
         }
         assert_eq!(made, 1);
     }
-    assert_eq!(log.verify_all().await.unwrap().position.get(), 20);
+    assert_eq!(verify_all(&log).await.unwrap().position.get(), 20);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -7,8 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use strongroom_store::conformance::request;
-use strongroom_store::{AppendError, AppendLog, Options, PostgresLog, ReadLog};
+use strongroom_store::{AppendError, AppendLog, ReadLog};
+use strongroom_test_log::request;
+use strongroom_test_log::verify_all;
 
 use crate::cluster::Cluster;
 use crate::database;
@@ -121,8 +122,8 @@ fn one_round(
 /// Repeats requests whose answer was lost. They get the stored answer, or are made now, but never
 /// twice.
 async fn repeat_requests(url: &str, acknowledged: &mut Acknowledged) {
-    let log = PostgresLog::open_when_free(url, &Options::default(), TIMEOUT).await.unwrap();
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    let log = crate::writer::open_when_free(url, TIMEOUT).await;
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
     let mut last: BTreeMap<String, (u64, u64)> = BTreeMap::new();
     for (caller, number, position) in acknowledged.iter() {
         last.insert(caller.clone(), (*number, *position));

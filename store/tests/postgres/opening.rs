@@ -7,10 +7,11 @@ use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use strongroom_store::conformance::append_after;
 use strongroom_store::{
     AppendLog, OpenError, Options, PostgresAudit, PostgresLog, RawLog, ReadLog,
 };
+use strongroom_test_log::append_after;
+use strongroom_test_log::verify_all;
 
 use crate::cluster::Cluster;
 use crate::{database, open, shared};
@@ -80,7 +81,7 @@ async fn a_login_without_power_over_the_tables_serves_the_log() {
     );
     let log = open(&cluster.url("server", "ledger")).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
     drop(log);
     is_refused(&cluster.url("auditor", "ledger"), "permission denied").await;
     is_refused(&cluster.url("stranger", "ledger"), "permission denied").await;
@@ -223,16 +224,22 @@ async fn a_log_with_a_damaged_end_or_tree_is_not_opened() {
         "entries; UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 299",
         "subtrees; UPDATE strongroom_log.subtrees SET hash = sha256('')",
         "head; UPDATE strongroom_log.head SET root = sha256('')",
+        "subtrees; INSERT INTO strongroom_log.subtrees VALUES (1, 1, sha256(''))",
+        "subtrees; INSERT INTO strongroom_log.subtrees VALUES (2, 0, sha256(''))",
+        "leaf_tiles; INSERT INTO strongroom_log.leaf_tiles SELECT 1, hashes FROM strongroom_log.leaf_tiles",
+        "leaf_tiles; DELETE FROM strongroom_log.leaf_tiles",
     ] {
         let url = damaged(change).await;
         let error = refusal(&url, &Options::default()).await;
         assert!(matches!(error, OpenError::Damaged(_)), "{change}: {error:?}");
     }
-    // A leaf below a full subtree isn't needed to continue. An audit finds it.
-    let url = damaged("leaf_tiles; DELETE FROM strongroom_log.leaf_tiles").await;
-    let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
-    let error = audit.verify_all().await.unwrap_err().to_string();
-    assert!(error.contains("leaf tile 0"), "{error}");
+    // A leaf below a full subtree isn't needed to continue. Its damage is found when it is read.
+    let zeros = "decode(repeat('00', 8192), 'hex')";
+    let url =
+        damaged(&format!("leaf_tiles; UPDATE strongroom_log.leaf_tiles SET hashes = {zeros}"))
+            .await;
+    let error = verify_all(&open(&url).await).await.unwrap_err().to_string();
+    assert!(error.contains("its tree: tile"), "{error}");
 }
 
 /// Creates a log of 300 entries, and changes it without its protection. `change` is a table, a

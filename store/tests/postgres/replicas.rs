@@ -3,11 +3,11 @@
 use std::time::{Duration, Instant};
 
 use strongroom_ledger::Digest;
-use strongroom_store::conformance::append_after;
 use strongroom_store::{
     Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Options, Position,
     PostgresLog, ReadLog,
 };
+use strongroom_test_log::append_after;
 
 use crate::cluster::Cluster;
 use crate::{database, open};

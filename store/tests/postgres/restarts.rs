@@ -1,6 +1,7 @@
 //! Kills the PostgreSQL server while a log is written. Acknowledged appends must survive.
 
 use strongroom_store::ReadLog;
+use strongroom_test_log::verify_all;
 
 use crate::cluster::Cluster;
 use crate::open;
@@ -23,5 +24,5 @@ async fn the_log_opens_again_whole_after_its_server_is_killed() {
         check(&url, &acknowledged).await;
     }
     let log = open(&url).await;
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }

@@ -2,8 +2,9 @@
 //! and no lost acknowledgement. Whoever opens the log starts a new *term*, and the database refuses
 //! batches of older ones.
 
-use strongroom_store::conformance::append_after;
 use strongroom_store::{AppendError, AppendLog, Head, OpenError, Options, PostgresLog, ReadLog};
+use strongroom_test_log::append_after;
+use strongroom_test_log::verify_all;
 
 use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
@@ -18,7 +19,7 @@ async fn a_second_sequencer_is_refused_while_the_first_lives() {
     drop(log);
     let log = open(&url).await;
     log.append(append_after(log.head(), &["a"])).await.unwrap();
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }
 
 /// The writing session stays alive even if nothing is written.
@@ -89,12 +90,12 @@ async fn a_lost_session_stops_the_log_for_good() {
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
     assert!(log.stop_reason().is_some());
     // Durable entries can still be read.
-    assert_eq!(strongroom_store::conformance::verify(&log).await.len(), 1);
+    assert_eq!(strongroom_test_log::verify(&log).await.len(), 1);
     let again = open(&url).await;
     let refused = log.append(append_after(log.head(), &["a"])).await;
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
     again.append(append_after(again.head(), &["a"])).await.unwrap();
-    assert_eq!(again.verify_all().await.unwrap(), again.head());
+    assert_eq!(verify_all(&again).await.unwrap(), again.head());
 }
 
 /// Imitates a failover after which the old session still lives.
@@ -113,5 +114,5 @@ async fn an_old_term_cannot_write() {
     drop(log);
     let log = open(&url).await;
     assert_eq!(log.head().position.get(), 1);
-    assert_eq!(log.verify_all().await.unwrap(), log.head());
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
 }

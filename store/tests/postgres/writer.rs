@@ -7,8 +7,11 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, channel};
 use std::time::Duration;
 
-use strongroom_store::conformance::{Shared, answered, request, requested};
-use strongroom_store::{AppendError, Options, Position, PostgresAudit, PostgresLog, RawLog};
+use sqlx::{Connection as _, PgConnection};
+use strongroom_store::{
+    AppendError, OpenError, Options, Position, PostgresAudit, PostgresLog, RawLog,
+};
+use strongroom_test_log::{Shared, TreeTables, answered, audit_all, request, requested};
 
 use crate::cluster::signal;
 
@@ -23,7 +26,7 @@ const TIMEOUT: Duration = Duration::from_mins(2);
 async fn writer_process() {
     let Ok(url) = std::env::var(LOG) else { return };
     let name = std::env::var(NAME).unwrap();
-    let log = PostgresLog::open_when_free(&url, &Options::default(), TIMEOUT).await.unwrap();
+    let log = open_when_free(&url, TIMEOUT).await;
     say("serving");
     let log = Arc::new(Shared::new(Arc::new(log)));
     let writers: Vec<_> = (0..WRITERS)
@@ -145,7 +148,8 @@ impl Drop for Writer {
 /// exactly once, with its outcome.
 pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
     let mut audit = PostgresAudit::open_read_only(url, &Options::default()).await.unwrap();
-    let head = audit.verify_all().await.unwrap();
+    let head = audit_all(&mut audit).await.unwrap();
+    check_tree(url).await.unwrap();
     assert!(head.position.get() >= acknowledged.len() as u64);
     let positions: BTreeSet<u64> = acknowledged.iter().map(|(_, _, position)| *position).collect();
     assert_eq!(positions.len(), acknowledged.len(), "two appends share a position");
@@ -166,10 +170,45 @@ pub(crate) async fn check(url: &str, acknowledged: &Acknowledged) {
     }
     let missing: Vec<_> = acknowledged.difference(&stored).collect();
     assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
-    // Every eleventh and the last, because each needs a query.
-    let sample = acknowledged.iter().step_by(11).chain(acknowledged.last());
-    for (caller, number, position) in sample {
-        let kept = audit.outcome(caller, &number.to_string()).await.unwrap().unwrap();
+    let outcomes = audit.outcomes(Position::START).await.unwrap();
+    let outcomes: std::collections::BTreeMap<_, _> =
+        outcomes.iter().map(|kept| (kept.idempotency.name(), kept)).collect();
+    for (caller, number, position) in acknowledged {
+        let kept = outcomes.get(&(caller.clone(), number.to_string())).unwrap();
         assert_eq!(kept.position, Position::new(*position));
+    }
+}
+
+/// Reads one snapshot, because a server may be writing.
+async fn check_tree(url: &str) -> Result<(), sqlx::Error> {
+    let mut db = PgConnection::connect(url).await?;
+    let mut snapshot = db.begin_with("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY").await?;
+    let root = sqlx::query_scalar("SELECT root FROM strongroom_log.head");
+    let tiles = sqlx::query_as("SELECT number, hashes FROM strongroom_log.leaf_tiles ORDER BY 1");
+    let subtrees =
+        sqlx::query_as("SELECT level, number, hash FROM strongroom_log.subtrees ORDER BY 1, 2");
+    let tables = TreeTables {
+        root: root.fetch_one(&mut *snapshot).await?,
+        leaf_tiles: tiles.fetch_all(&mut *snapshot).await?,
+        subtrees: subtrees.fetch_all(&mut *snapshot).await?,
+    };
+    let entries = sqlx::query_scalar("SELECT entry FROM strongroom_log.entries ORDER BY position");
+    let entries: Vec<Vec<u8>> = entries.fetch_all(&mut *snapshot).await?;
+    tables.assert_matches(&entries);
+    Ok(())
+}
+
+/// Waits until the log is free and the database answers, as a standby does.
+pub(crate) async fn open_when_free(url: &str, timeout: std::time::Duration) -> PostgresLog {
+    let start = std::time::Instant::now();
+    loop {
+        match PostgresLog::open(url, &Options::default()).await {
+            Err(OpenError::Locked { .. } | OpenError::Unavailable(_))
+                if start.elapsed() < timeout =>
+            {
+                tokio::time::sleep(std::time::Duration::from_millis(250)).await;
+            }
+            opened => return opened.unwrap(),
+        }
     }
 }

@@ -57,11 +57,11 @@ impl Heist {
         let wallet =
             WALLETS[usize::from(log.state.wallets[&WALLETS[0]].holding().ok()?.rotation.is_some())];
         let free = log.state.wallets[&wallet].holding().ok()?.funds.free(network.native_asset());
-        let most = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
+        let max = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
         let usual =
-            self.pick([most, most, most, most * 2 / 3, most * 2 / 3, LARGE.min(most), most / 8])?;
+            self.pick([max, max, max, max * 2 / 3, max * 2 / 3, LARGE.min(max), max / 8])?;
 
-        let amount = if self.is_greedy { most } else { usual };
+        let amount = if self.is_greedy { max } else { usual };
         let is_ordered = self.cast.has(Safeguard::Programs) || self.one_in(4);
         let reference = is_ordered.then(|| label(&format!("order-{}", self.random.r#gen::<u32>())));
         let new_id = TransferId(self.new_id());

@@ -31,7 +31,8 @@ impl LinkedEntry {
         let payload_root = Payload::parse(&payload).ok()?.root();
         let Head { position, leaf: prev } = self.state.head;
         let position = position.next()?;
-        let entry = EntryRef { position, time, actor: "saga", payload_root, prev }.encode().ok()?;
+        let entry =
+            EntryRef { position, time, actor: "worker", payload_root, prev }.encode().ok()?;
         let head = Head { position, leaf: leaf_hash(&entry) };
         let recorded = Recorded { head, time, command, events };
         let mut state = self.state.clone();

@@ -56,7 +56,7 @@ impl SeenValues {
             Value::Object(fields) if goes_on && !fields.is_empty() => {
                 // A changed tag would only make the order unreadable.
                 if let Some((name, inner)) =
-                    fields.iter_mut().filter(|(name, _)| *name != "ask").choose(random)
+                    fields.iter_mut().filter(|(name, _)| *name != "order").choose(random)
                 {
                     return self.descend(name, inner, random);
                 }

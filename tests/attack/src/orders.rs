@@ -10,7 +10,7 @@ use strongroom_chains::{
 use strongroom_domain::{
     Bytes, Head, Rule, Spends, Timestamp, TransferId,
     key::ActiveKey,
-    protocol::{Order, Reply, Sealed, SignerBroadcast, Work},
+    protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
     statement,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
@@ -29,7 +29,7 @@ const MAX_KEPT_BYTES: usize = 12_000;
 #[derive(Default)]
 pub(crate) struct RoundPost {
     pub(crate) broadcasts: Vec<SignerBroadcast>,
-    pub(crate) letters: Vec<Sealed>,
+    pub(crate) letters: Vec<PrivateMessage>,
 }
 
 fn outcome(reply: &Reply) -> &'static str {
@@ -67,7 +67,7 @@ impl Heist {
     /// Delivers an order, and notices if an honest signer uses a nonce for two messages, which reveals its share.
     fn deliver(&mut self, signer: usize, order: &Value, body: &[u8]) -> Reply {
         let reply = self.machines[signer].answer(body, self.past.genesis, self.past.now);
-        if let Reply::Spoke { message, .. } = &reply
+        if let Reply::Stepped { message, .. } = &reply
             && order["work"].get("attempt").is_some()
         {
             let session =
@@ -114,7 +114,7 @@ impl Heist {
     fn send_changed(&mut self, signer: usize, order: &Value) -> Reply {
         let mut changed = order.clone();
         let fields = self.past.seen.mutate(&mut changed, &mut self.random);
-        let kind = match order["ask"].as_str() {
+        let kind = match order["order"].as_str() {
             Some("step") => "changed round",
             Some("cosign" | "checkpoint") => "changed checkpoint",
             _ => "changed order",
@@ -291,7 +291,7 @@ impl Heist {
                 {
                     self.count_reply("order to sign after a lie", &reply);
                 }
-                let Reply::Spoke { message, private_messages } = reply else {
+                let Reply::Stepped { message, private_messages } = reply else {
                     self.tell(|| format!("signer {signer} doesn't sign: {reply:?}"));
                     return Err(signer);
                 };
@@ -376,7 +376,7 @@ impl Heist {
             raw: complete.raw,
             transaction: complete.id,
         };
-        if let Ok(Spends::Coins(outpoints)) = context.holding.funds.spends(transfer) {
+        if let Ok(Spends::Utxos(outpoints)) = context.holding.funds.spends(transfer) {
             self.past.spent.extend(outpoints);
         }
         self.past.signed.insert(unsigned.0.clone(), signed);

@@ -236,11 +236,11 @@ impl Cast {
                     rule("observed", Cleared { check: Check::Observers(2), max_age_s: 86_400 })
                 }
                 Safeguard::Limit => {
-                    let most = VelocityLimit::Amount {
+                    let max = VelocityLimit::Amount {
                         asset,
                         units: Amount::new(if widened { LIMIT + COIN } else { LIMIT }),
                     };
-                    rule("limited", Velocity { window_s: WINDOW_S, per: LimitPer::Wallet, most })
+                    rule("limited", Velocity { window_s: WINDOW_S, per: LimitPer::Wallet, max })
                 }
                 Safeguard::Delay => PolicyRule {
                     scope: large.clone(),
@@ -426,7 +426,7 @@ impl Heist {
             post = RoundPost::default();
             for (index, order) in orders.iter().enumerate() {
                 match self.ask(index, order) {
-                    Reply::Spoke { message: package, private_messages } => {
+                    Reply::Stepped { message: package, private_messages } => {
                         post.letters.extend(private_messages);
                         let published = RoundPublished {
                             signer: self.cast.signers[index],

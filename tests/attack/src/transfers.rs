@@ -180,7 +180,7 @@ impl Heist {
                 .ok()?
                 .replace(context, &Stuck { attempts, returns, cap }, &quote)
                 .ok()?;
-            return Some((planned.unsigned, planned.fee, Spends::Coins(Vec::new())));
+            return Some((planned.unsigned, planned.fee, Spends::Utxos(Vec::new())));
         }
         let cap = intent.fee_cap.units();
         let least_fee =
@@ -197,7 +197,7 @@ impl Heist {
         {
             (Some(reserved), _) if !self.cheats() => reserved.values().cloned().collect(),
             (_, Some(internal)) => internal
-                .coins
+                .utxos
                 .iter()
                 .filter_map(|outpoint| coins.free.get(outpoint).cloned())
                 .collect(),
@@ -220,7 +220,7 @@ impl Heist {
             inputs.push(spare.pop()?.clone());
         }
         let change = Some(Amount::new(sum(&inputs) - needed)).filter(|change| !change.is_zero());
-        let spends = Spends::Coins(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
+        let spends = Spends::Utxos(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
         let plan = Plan { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
         let built =
@@ -513,14 +513,14 @@ impl Heist {
         let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal =
-            Move { from: AddressPath::OWN, to, rotation: limits.rotation, coins: Vec::new() };
+            Move { from: AddressPath::OWN, to, rotation: limits.rotation, utxos: Vec::new() };
         let mut amount = Amount::ZERO;
         if let Ok(coins) = funds.coins() {
             let mut free: Vec<_> = coins.free.values().collect();
             free.shuffle(&mut self.random);
             for coin in free.into_iter().take(self.pick(1..4)?) {
                 amount = amount.checked_add(coin.amount)?;
-                internal.coins.push(coin.outpoint.clone());
+                internal.utxos.push(coin.outpoint.clone());
             }
         } else {
             (internal.from, amount) = self.pick(funds.balance().ok()?.free_at(asset))?;

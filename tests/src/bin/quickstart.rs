@@ -190,7 +190,7 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
         print_addresses(&strongroom.server.page(""), &security, &compliance_server.pages);
         attend_until_interrupt(&strongroom);
     }
-    strongroom.stop();
+    strongroom.stop_and_keep();
 }
 
 /// Starts an observer, without whose signature no deposit is credited. It asks the nodes as often as the server does.
@@ -277,7 +277,7 @@ fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payme
     own_request(strongroom, &payment(destination.clone()));
     let payment = payment(destination);
     let confirmed = strongroom.withdraw(&payment);
-    let transaction = text(&confirmed["transaction"], "transaction_id");
+    let transaction = text(&confirmed["transaction"], "txid");
     assert!(strongroom.node_knows(network, &transaction), "the node must know {transaction}");
     println!("   confirmed {transaction}");
     print_value(&confirmed["transaction"]);
@@ -288,7 +288,7 @@ fn withdrawal(strongroom: &Deployment, network: Network, client: &str) -> (Payme
 fn print_value(transaction: &serde_json::Value) {
     let priced = transaction["decision"]["priced"].clone();
     let priced: Valuation = serde_json::from_value(priced).expect("a withdrawal must have a value");
-    println!("   worth     {} {}", priced.value.with_decimals(CENTS), priced.reference);
+    println!("   worth     {} {}", priced.value.with_decimals(CENTS), priced.currency);
 }
 
 /// Pays a new token to the destination of an earlier payment. Clients share this wallet's key,
@@ -317,7 +317,7 @@ fn token_withdrawal(strongroom: &Deployment, earlier: &Payment) -> String {
     let payment = Payment { custody, amount: 100_000_000, ..earlier.clone() };
     let confirmed = strongroom.withdraw_token(&payment, token);
     let transaction = &confirmed["transaction"];
-    println!("   confirmed {}", text(transaction, "transaction_id"));
+    println!("   confirmed {}", text(transaction, "txid"));
     print_value(transaction);
     println!("   paid      100 USDX by account {}", payment.custody.account);
     println!("             and the fee by account {}", text(transaction, "fees_from"));

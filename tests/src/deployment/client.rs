@@ -116,7 +116,8 @@ impl Client {
             match self.try_get(path) {
                 Ok(answer) if answer.status == 200 && done(&answer.body) => return answer.body,
                 Ok(answer) => {
-                    let reason = &answer.body["waiting"];
+                    let row = answer.body.get("transaction").unwrap_or(&answer.body);
+                    let reason = &row["waiting"];
                     if reason.is_string() && *reason != waiting {
                         println!("   waiting   {}", reason.as_str().unwrap_or_default());
                         waiting = reason.clone();

@@ -32,6 +32,15 @@ fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
+/// Starts the compliance server of this folder, and waits until it serves.
+fn serve(programs: &Programs, folder: &Path) -> Process {
+    let mut serve = programs.server();
+    serve.args(["compliance", "serve", "--config"]).arg(folder.join("compliance.toml"));
+    let log = folder.join("strongroom.log");
+    let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
+    Process::start(serve, folder, ready)
+}
+
 /// Enrols a machine with this Ed25519 key, and returns its id.
 pub(super) fn enrol_key(desk: &Desk, public_key: &str, role: &str) -> String {
     let machine = Uuid::new_v4().to_string();
@@ -90,18 +99,24 @@ impl ComplianceServer {
         told(&programs, &config, &["lists", "import", "own", &list.display().to_string()]);
         let known_as = told(&programs, &config, &["travel", "certificate"]);
 
-        let mut serve = desk.programs.server();
-        serve.args(["compliance", "serve", "--config"]).arg(&config);
-        let log = folder.join("strongroom.log");
-        let ready =
-            || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
-        let process = Process::start(serve, &folder, ready);
+        let process = serve(&programs, &folder);
         desk.need_list("own");
         let has_it =
             |lists: &Value| lists["items"].as_array().is_some_and(|items| !items.is_empty());
         desk.client(&desk.institution.auditor).wait("/lists", TIMEOUT, has_it);
         let pages = format!("http://localhost:{port}");
         Self { pages, known_as, config, programs, _process: process }
+    }
+
+    /// Starts the compliance server of a deployment that ran before. It reads its list again, which may be too old by now.
+    pub(super) fn reopen(deployment: &Deployment) -> Self {
+        let programs = deployment.desk.programs.clone();
+        let folder = deployment.root.join("compliance");
+        let config = folder.join("compliance.toml");
+        let list = folder.join("own.csv").display().to_string();
+        told(&programs, &config, &["lists", "import", "own", &list]);
+        let process = serve(&programs, &folder);
+        Self { pages: String::new(), known_as: Value::Null, config, programs, _process: process }
     }
 
     /// Gives the second approver the role compliance. Returns the link with which they sign in first.

@@ -215,5 +215,5 @@ fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
 fn daily_limit(asset: Asset, units: u128) -> Value {
     let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
     let most = json!({ "amount": { "asset": asset, "units": units.to_string() } });
-    json!({ "id": id, "demand": { "velocity": { "window_s": 86_400, "per": "wallet", "most": most } } })
+    json!({ "id": id, "demand": { "velocity": { "window_s": 86_400, "per": "wallet", "max": most } } })
 }

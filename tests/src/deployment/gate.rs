@@ -15,7 +15,7 @@ pub struct GateProcess {
     /// The folder with the configuration and the program's log.
     pub folder: PathBuf,
     /// The Bitcoin address by which the node gets more funds.
-    pub fills: String,
+    pub funding: String,
     /// The key by which the server knows the gate.
     key: String,
     port: u16,
@@ -33,10 +33,11 @@ impl GateProcess {
         std::fs::copy(node.macaroon(), &macaroon).expect("a copy");
         let owner_only = std::fs::Permissions::from_mode(0o600);
         std::fs::set_permissions(&macaroon, owner_only).expect("a file of our own");
-        let fills = String::new();
+        let funding = String::new();
         let key = String::new();
         let port = free_port();
-        let mut gate = Self { folder, fills, key, port, programs: programs.clone(), process: None };
+        let mut gate =
+            Self { folder, funding, key, port, programs: programs.clone(), process: None };
         let text = format!(
             "listen = \"127.0.0.1:{}\"\nnetwork = \"{}\"\nwallet = \"{NO_WALLET}\"\ndata = \"data\"\n\
              server_keys = [{:?}]\n\n[lnd]\nurl = \"{}\"\ncertificate_file = {:?}\n\
@@ -50,8 +51,8 @@ impl GateProcess {
         std::fs::write(gate.configuration(), text).expect("a file");
         let output = run(programs.gate().arg("init").arg(gate.configuration()));
         let mut words = output.split(|letter: char| !letter.is_ascii_alphanumeric());
-        let fills = words.find(|word| word.starts_with("bcrt1"));
-        gate.fills = fills.expect("an address").into();
+        let funding = words.find(|word| word.starts_with("bcrt1"));
+        gate.funding = funding.expect("an address").into();
         let key = output.lines().find_map(|line| line.strip_prefix("gate_key: "));
         gate.key = key.expect("a key").into();
         gate

@@ -29,6 +29,7 @@ mod outside;
 mod prices;
 mod programs;
 mod regulator;
+mod reopened;
 mod robbery;
 mod server;
 mod signers;

@@ -72,7 +72,8 @@ impl BitcoinNode {
                 core.cookie_file()
             ),
             Self::Btcd(btcd) => format!(
-                "\n[[nodes]]\nnetwork = \"bitcoin-regtest\"\nurl = \"{}\"\nuser = \"{}\"\npassword_file = {:?}\n",
+                "\n[[nodes]]\nnetwork = \"{}\"\nurl = \"{}\"\nuser = \"{}\"\npassword_file = {:?}\n",
+                self.network(),
                 btcd.url(),
                 btcd.user(),
                 btcd.password_file()
@@ -100,6 +101,11 @@ impl Networks {
     pub fn with_cash() -> Self {
         let cash = BitcoinNode::Cash(Box::new(CashNode::start()));
         Self { bitcoin: Some(cash), ..Self::without_bitcoin() }
+    }
+
+    /// Like [`Self::with_cash`], with a full node for Bitcoin Cash.
+    pub fn with_bchd() -> Self {
+        Self { bitcoin: Some(BitcoinNode::Btcd(Box::new(Btcd::bchd()))), ..Self::without_bitcoin() }
     }
 
     /// Starts Litecoin, anvil, and Solana.

@@ -1,7 +1,7 @@
 //! The observer of a deployment: `strongroom observe`, with a machine of its own. Unlike a real one, it asks the same
 //! nodes as the server.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use serde_json::json;
 use strongroom_domain::observation::{ChainFact, Observed};
@@ -28,6 +28,12 @@ pub struct ObserverProcess {
 }
 
 impl ObserverProcess {
+    /// The observer whose folder is in `root`.
+    pub(super) fn open(programs: &Programs, root: &Path) -> Self {
+        let folder = root.join("observer");
+        Self { folder, programs: programs.clone(), subcommand: &["observe"], process: None }
+    }
+
     /// The configuration file, which each start reads.
     pub fn config(&self) -> PathBuf {
         self.folder.join("observer.toml")
@@ -106,11 +112,8 @@ impl Deployment {
     /// Enrols an observer of all running nodes, and adds the rule `observers:1` to the policy. `settings` are the lines
     /// of its table `[observer]`. The caller starts it.
     pub fn enrol_observer(&mut self, settings: &str) {
-        let folder = self.root.join("observer");
-        let identity = enrol_machine(self, &folder, "observer");
-        let programs = self.desk.programs.clone();
-        let observer =
-            ObserverProcess { folder, programs, subcommand: &["observe"], process: None };
+        let observer = ObserverProcess::open(&self.desk.programs, &self.root);
+        let identity = enrol_machine(self, &observer.folder, "observer");
         let nodes = self.networks.configuration();
         let configuration = format!("{identity}\n[observer]\n{settings}\n{nodes}");
         std::fs::write(observer.config(), configuration).expect("a file");

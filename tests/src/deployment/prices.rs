@@ -28,7 +28,7 @@ impl Deployment {
         ];
         let url = serve_json(move |_| json!(prices.map(|(_, price)| price)));
         // The prices never change, and each renewal is an entry of the log.
-        let mut config = "reference = \"usd\"\nevery_s = 3600\nout = \"signed.jsonl\"\n".to_owned();
+        let mut config = "currency = \"usd\"\nevery_s = 3600\nout = \"signed.jsonl\"\n".to_owned();
         for (index, (asset, _)) in prices.iter().enumerate() {
             config += &format!("\n[assets.\"{asset}\"]\nurl = {url:?}\npointer = \"/{index}\"\n");
         }
@@ -43,7 +43,7 @@ impl Deployment {
 
         // The policy comes first, because the server doesn't submit a refused price again.
         let mut policy = self.desk.initiator().get("/policy").ok()["policy"].take();
-        policy["prices"] = json!({ "key": key, "reference": "usd", "max_age_s": 86_400 });
+        policy["prices"] = json!({ "key": key, "currency": "usd", "max_age_s": 86_400 });
         self.desk.enact(policy);
         self.server.add(&format!("\n[prices]\nfile = {signed:?}\n"));
         self.restart_server(|_| ());

@@ -52,7 +52,7 @@ impl Robbery {
         // This leaves real approvals and signatures in the log, which the thief can try to use again.
         let (_, amount, fee_cap) = amounts(LITECOIN);
         let payment = Payment { custody: thief, destination, amount, fee_cap };
-        let paid = text(&strongroom.withdraw(&payment)["transaction"], "transaction_id");
+        let paid = text(&strongroom.withdraw(&payment)["transaction"], "txid");
         let referee =
             Referee::watch(&strongroom.networks, &[&victim, &payment.custody], &paid, &ether);
 

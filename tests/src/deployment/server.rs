@@ -8,7 +8,7 @@ use crate::regtest::process::{Process, answers, assert_free, free_port, request}
 use super::{Networks, Programs, SignerProcess, programs::output};
 
 /// The server looks for new blocks more often than usual, because most steps wait for a block.
-const PACE: &str = "\n[pace]\nlook_every_ms = 200\n";
+const PACE: &str = "\n[pace]\nblock_poll_ms = 200\n";
 
 /// The server's process and configuration. It may be stopped.
 pub struct ServerProcess {
@@ -59,13 +59,23 @@ impl ServerProcess {
         let _ = write!(text, "\n[controls]\nfolder = {controls:?}\n");
         text.push_str(PACE);
         std::fs::write(folder.join("strongroom.toml"), text).expect("a file");
+        Self::open(programs, root, port)
+    }
+
+    /// The server whose folder is in `root`, and whose configuration names this port.
+    pub(super) fn open(programs: &Programs, root: &Path, port: u16) -> Self {
+        let folder = root.join("server");
+        let data = folder.join("data");
         Self { folder, data, port, programs: programs.clone(), process: None }
     }
 
     /// Makes the server compare ledger, chains and read model every second after its next start.
     /// `owner` is responsible for differences.
     pub fn reconcile(&self, owner: &str) {
-        self.add(&format!("\n[reconciliation]\nowner = {owner:?}\nevery_s = 1\n"));
+        let table = format!("\n[reconciliation]\nowner = {owner:?}\nevery_s = 1\n");
+        if !std::fs::read_to_string(self.config()).expect("a configuration").contains(&table) {
+            self.add(&table);
+        }
     }
 
     /// Adds a signer to the configuration. The server connects to it after its next start, and once

@@ -4,9 +4,8 @@ use std::path::{Path, PathBuf};
 
 use strongroom_secrets::{KeySource, Reseal, read_secret};
 
-use crate::regtest::process::{Process, assert_free, free_port};
-
 use super::{Hsm, Programs, programs::run, random_text, write_private};
+use crate::regtest::process::{Process, assert_free, free_port};
 
 /// Number of signers that hold shares. One more has the HSM.
 const SHARE_HOLDERS: usize = 3;
@@ -49,7 +48,8 @@ impl SignerProcess {
         std::fs::create_dir_all(&folder).expect("a folder");
         write_private(&folder.join("passphrase"), random_text());
         // `configuration` replaces this file before the signer starts.
-        let text = "listen = '127.0.0.1:3010'\ndata = 'data'\npassphrase_file = 'passphrase'\n";
+        let text =
+            "listen = '127.0.0.1:3010'\ndata = 'data'\n[sealing]\npassphrase_file = 'passphrase'\n";
         std::fs::write(folder.join("signer.toml"), text).expect("a file");
         let mut setup = programs.signer();
         setup.args(["setup", &format!("signer-{number}"), "--config", "signer.toml"]);

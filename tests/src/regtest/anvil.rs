@@ -140,6 +140,11 @@ impl Anvil {
         self.must("anvil_reorg", json!([depth, []]));
     }
 
+    /// The file to which anvil saves the chain when it stops, and from which it reads the chain when it starts.
+    pub fn state_file(&self) -> PathBuf {
+        self.folder.path().join("state.json")
+    }
+
     /// Stops it cleanly, so that it saves its state.
     pub fn stop(&mut self) {
         self.process.take().expect("a running node").stop("INT");
@@ -161,7 +166,7 @@ impl Anvil {
             .arg("--port")
             .arg(self.port.to_string())
             .arg("--state")
-            .arg(self.folder.path().join("state.json"));
+            .arg(self.state_file());
         let is_like_optimism = !self.network.caps_costs();
         if is_like_optimism {
             command.args(["--network", "optimism"]);

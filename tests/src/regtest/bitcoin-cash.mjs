@@ -147,10 +147,11 @@ const shownOutput = ({ lockingBytecode, valueSatoshis, token }) => ({
   ...(token && { tokenData: { category: L.binToHex(token.category), amount: String(token.amount) } }),
 });
 
-function shown({ id, content }, number) {
+function shown({ id, raw, content }, number) {
   const input = (one) => ({ txid: L.binToHex(one.outpointTransactionHash), vout: one.outpointIndex });
   return {
     txid: id,
+    hex: L.binToHex(raw),
     vin: number === 0 ? [{ coinbase: '' }] : content.inputs.map(input),
     vout: content.outputs.map((one, n) => ({ ...shownOutput(one), n })),
   };
@@ -188,8 +189,7 @@ const questions = {
   getrawtransaction: (id, verbosity = 0, blockhash = undefined) => {
     const all = blockhash ? block(blockhash).transactions : [...pool.values()];
     const found = all.find((one) => one.id === id) ?? fail(-5, 'No such mempool transaction');
-    const hex = L.binToHex(found.raw);
-    return verbosity ? { ...shown(found), hex, blockhash } : hex;
+    return verbosity ? { ...shown(found), blockhash } : L.binToHex(found.raw);
   },
   gettxout: (id, index, withPool = true) => {
     const place = `${id}:${index}`;

@@ -1,5 +1,7 @@
 //! What the regtest nodes of the Bitcoin family have in common. They may have no wallet.
 
+use std::path::Path;
+
 use bitcoin::Script;
 use bitcoin::bech32::{Fe32, Hrp, segwit};
 use serde_json::Value;
@@ -92,6 +94,22 @@ pub trait BitcoinRegtest: Send {
 
     fn block_hash(&self, height: u64) -> String {
         text(&self.must("getblockhash", serde_json::json!([height])))
+    }
+
+    /// Writes one block per line as hex, from height 1.
+    fn save_blocks(&self, file: &Path) {
+        let block =
+            |height| text(&self.must("getblock", serde_json::json!([self.block_hash(height), 0])));
+        let blocks: Vec<String> = (1..=self.height()).map(block).collect();
+        std::fs::write(file, blocks.join("\n")).expect("a file");
+    }
+
+    /// Gives a node without blocks those of [`Self::save_blocks`].
+    fn load_blocks(&self, file: &Path) {
+        for block in std::fs::read_to_string(file).expect("a file").lines() {
+            let refusal = self.must("submitblock", serde_json::json!([block]));
+            assert!(refusal.is_null(), "the node refuses a saved block: {refusal}");
+        }
     }
 
     /// Replaces the last `depth` blocks by one more than these. Their transactions return to the

@@ -1,4 +1,4 @@
-//! btcd on regtest. It has no wallet, so its coinbases go to the faucet of the tests. It connects
+//! btcd on regtest, or its fork bchd for Bitcoin Cash. It has no wallet, so its coinbases go to the faucet of the tests. It connects
 //! to no peer, but light clients on this machine can connect to it.
 //!
 //! btcd deletes its regtest database at each start, so this saves the blocks and submits them
@@ -11,11 +11,13 @@ use std::process::Command;
 use std::sync::Mutex;
 
 use bitcoin::consensus::encode::serialize_hex;
-use bitcoin::{Address, Amount, OutPoint, ScriptBuf};
+use bitcoin::hashes::Hash as _;
+use bitcoin::{Amount, OutPoint, ScriptBuf};
 use serde_json::{Value, json};
+use strongroom_chains::bitcoin::Destination;
 use strongroom_node_clients::{Credentials, Endpoint};
 
-use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, Network, text};
+use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, Network, text};
 use super::faucet::Faucet;
 use super::process::{Folder, Process, free_port};
 use super::{RpcFault, rpc, tool};
@@ -26,6 +28,7 @@ const PASSWORD: &str = "regtest-only";
 const MATURITY: u64 = 100;
 
 pub struct Btcd {
+    network: Network,
     process: Option<Process>,
     program: PathBuf,
     rpc_port: u16,
@@ -40,14 +43,23 @@ pub struct Btcd {
 impl Btcd {
     /// Starts btcd in a temporary folder, without blocks.
     pub fn start() -> Self {
+        Self::start_as(tool("btcd"), BITCOIN)
+    }
+
+    /// Starts bchd in a temporary folder, without blocks.
+    pub fn bchd() -> Self {
+        Self::start_as(tool("bchd"), CASH)
+    }
+
+    fn start_as(program: PathBuf, network: Network) -> Self {
         let folder = Folder::temporary();
         let rpc_port = free_port();
         let peer_port = free_port();
-        let program = tool("btcd");
-        let faucet = Faucet::new();
+        let faucet = Faucet::new(network == CASH);
         let spent = Mutex::default();
         let process = None;
-        let mut node = Self { process, program, rpc_port, peer_port, faucet, spent, folder };
+        let mut node =
+            Self { network, process, program, rpc_port, peer_port, faucet, spent, folder };
         fs::write(node.password_file(), format!("{PASSWORD}\n")).expect("a password file");
         // In a file, because arguments are visible in the process list.
         fs::write(
@@ -77,23 +89,28 @@ impl Btcd {
         self.folder.path().join("rpc-password")
     }
 
-    /// One block per line as hex, from height 1.
+    /// Pays base units together with seven new CashTokens. Only bchd accepts that.
+    pub fn fund_with_tokens(&self, address: &str, value: u64) -> String {
+        self.pay(address, value, |first_input, script| {
+            // A prefix, the category, a flag for fungible tokens, and their number (CHIP-2022-02).
+            let category = first_input.txid.to_byte_array();
+            [&[0xef], category.as_slice(), &[0x10, 7], script.as_bytes()].concat().into()
+        })
+    }
+
+    /// `lock` makes the output's script from the first input and the script of the address.
+    fn pay(&self, address: &str, value: u64, lock: fn(OutPoint, ScriptBuf) -> ScriptBuf) -> String {
+        let value = Amount::from_sat(value);
+        let to = Destination::parse(self.network.chain(), address).expect("an address").script();
+        // The extra amount pays the fee.
+        let coins = self.coins(value + Amount::from_sat(100_000));
+        let (first_input, _) = coins.first().expect("a coinbase");
+        let payment = self.faucet.pay(&coins, lock(*first_input, to), value).expect("enough coins");
+        text(&self.must("sendrawtransaction", json!([serialize_hex(&payment)])))
+    }
+
     fn chain_file(&self) -> PathBuf {
         self.folder.path().join("chain.hex")
-    }
-
-    fn save_chain(&self) {
-        let blocks: Vec<String> = (1..=self.height())
-            .map(|height| text(&self.must("getblock", json!([self.block_hash(height), 0]))))
-            .collect();
-        fs::write(self.chain_file(), blocks.join("\n")).expect("the chain can be saved");
-    }
-
-    fn load_chain(&self) {
-        for block in fs::read_to_string(self.chain_file()).unwrap_or_default().lines() {
-            let refusal = self.must("submitblock", json!([block]));
-            assert!(refusal.is_null(), "btcd refuses a block of its own: {refusal}");
-        }
     }
 
     fn settings(&self) -> PathBuf {
@@ -129,7 +146,7 @@ impl Btcd {
 
 impl BitcoinRegtest for Btcd {
     fn network(&self) -> Network {
-        BITCOIN
+        self.network
     }
 
     fn endpoint(&self) -> Endpoint {
@@ -148,22 +165,16 @@ impl BitcoinRegtest for Btcd {
     }
 
     fn fund(&self, address: &str, value: u64) -> String {
-        let value = Amount::from_sat(value);
-        let address: Address<_> = address.parse().expect("an address");
-        let to: ScriptBuf = address.assume_checked().script_pubkey();
-        // The extra amount pays the fee.
-        let coins = self.coins(value + Amount::from_sat(100_000));
-        let payment = self.faucet.pay(&coins, to, value).expect("enough coins");
-        text(&self.must("sendrawtransaction", json!([serialize_hex(&payment)])))
+        self.pay(address, value, |_, script| script)
     }
 
     fn stop(&mut self) {
-        self.save_chain();
+        self.save_blocks(&self.chain_file());
         self.process.take().expect("a running node").stop("TERM");
     }
 
     fn kill(&mut self) {
-        self.save_chain();
+        self.save_blocks(&self.chain_file());
         self.process = None;
     }
 
@@ -180,10 +191,12 @@ impl BitcoinRegtest for Btcd {
             .arg(format!("--datadir={}", folder.join("data").display()))
             .arg(format!("--logdir={}", folder.join("logs").display()))
             .arg(format!("--rpclisten=127.0.0.1:{}", self.rpc_port))
-            .arg(format!("--miningaddr={}", BITCOIN.address(&self.faucet.script())));
+            .arg(format!("--miningaddr={}", self.network.address(&self.faucet.script())));
         let ready = || self.rpc("getblockcount", json!([])).is_ok();
         self.process = Some(Process::start(command, folder, ready));
-        self.load_chain();
+        if self.chain_file().exists() {
+            self.load_blocks(&self.chain_file());
+        }
     }
 
     fn signal(&self, signal: &str) {

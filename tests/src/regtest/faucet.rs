@@ -2,7 +2,9 @@
 //! only.
 
 use bitcoin::absolute::LockTime;
-use bitcoin::hashes::Hash as _;
+use bitcoin::hashes::{Hash as _, sha256d};
+use bitcoin::key::Keypair;
+use bitcoin::script::PushBytesBuf;
 use bitcoin::secp256k1::{All, Message, Secp256k1, SecretKey};
 use bitcoin::sighash::{EcdsaSighashType, SighashCache};
 use bitcoin::transaction::Version;
@@ -13,23 +15,31 @@ use bitcoin::{
 /// Far above each node's minimum, and far below the amounts that tests compare.
 const FEE: Amount = Amount::from_sat(20_000);
 
+/// `SIGHASH_ALL | SIGHASH_FORKID`, as most wallets sign.
+pub const CASH_HASH_TYPE: u8 = 0x41;
+
 pub(super) struct Faucet {
     secp: Secp256k1<All>,
     key: SecretKey,
+    /// Bitcoin Cash has no witnesses, and signs with another hash type.
+    is_cash: bool,
 }
 
 impl Faucet {
-    pub(super) fn new() -> Self {
+    pub(super) fn new(is_cash: bool) -> Self {
         let key = SecretKey::from_slice(&[0x5a; 32]).expect("a valid key");
-        Self { secp: Secp256k1::new(), key }
+        Self { secp: Secp256k1::new(), key, is_cash }
     }
 
     fn public_key(&self) -> PublicKey {
         PublicKey::new(self.key.public_key(&self.secp))
     }
 
-    /// The P2WPKH script to which coinbases must pay.
+    /// The script to which coinbases must pay.
     pub(super) fn script(&self) -> ScriptBuf {
+        if self.is_cash {
+            return ScriptBuf::new_p2pkh(&self.public_key().pubkey_hash());
+        }
         let hash = self.public_key().wpubkey_hash().expect("a compressed key");
         ScriptBuf::new_p2wpkh(&hash)
     }
@@ -53,6 +63,15 @@ impl Faucet {
                 TxOut { value: change, script_pubkey: self.script() },
             ],
         };
+        if self.is_cash {
+            let key = self.key.keypair(&self.secp);
+            for (index, (_, value)) in coins.iter().enumerate() {
+                let spent = TxOut { value: *value, script_pubkey: self.script() };
+                transaction.input.get_mut(index)?.script_sig =
+                    sign_cash(&key, &transaction, index, &spent);
+            }
+            return Some(transaction);
+        }
         let mut witnesses = Vec::new();
         let mut cache = SighashCache::new(&transaction);
         for (index, (_, amount)) in coins.iter().enumerate() {
@@ -80,4 +99,34 @@ fn input(coin: OutPoint) -> TxIn {
         sequence: Sequence::ENABLE_RBF_NO_LOCKTIME,
         witness: Witness::new(),
     }
+}
+
+/// The script of an input on Bitcoin Cash, which spends this output: BIP 143 with another hash
+/// type.
+pub fn sign_cash(
+    key: &Keypair,
+    transaction: &Transaction,
+    index: usize,
+    spent: &TxOut,
+) -> ScriptBuf {
+    let mut message = Vec::<u8>::new();
+    let own = &spent.script_pubkey;
+    SighashCache::new(transaction)
+        .segwit_v0_encode_signing_data_to(
+            &mut message,
+            index,
+            own,
+            spent.value,
+            EcdsaSighashType::All,
+        )
+        .expect("an input");
+    message.truncate(message.len() - 4);
+    message.extend(u32::from(CASH_HASH_TYPE).to_le_bytes());
+    let message = Message::from_digest(sha256d::Hash::hash(&message).to_byte_array());
+    let signature = Secp256k1::signing_only().sign_ecdsa(&message, &key.secret_key());
+    let mut signature = signature.serialize_der().to_vec();
+    signature.push(CASH_HASH_TYPE);
+    let signature = PushBytesBuf::try_from(signature).expect("a short signature");
+    let key = PublicKey::new(key.public_key());
+    ScriptBuf::builder().push_slice(signature).push_key(&key).into_script()
 }

@@ -38,6 +38,7 @@ pub use cardano::Emulator;
 pub use cash::CashNode;
 pub use coins::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 pub use core::Core;
+pub use faucet::{CASH_HASH_TYPE, sign_cash};
 pub use json_server::serve_json;
 pub use lightning::{HeldInvoice, LightningNetwork};
 pub use lnd::Lnd;

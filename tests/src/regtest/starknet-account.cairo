@@ -6,7 +6,7 @@
 // `starknet-account.sierra.json` was compiled from it with Cairo 2.1.0, which is in the PyPI package cairo-lang 0.12.3:
 //   starknet-compile --single-file starknet-account.cairo starknet-account.sierra.json
 // and lacks the debug information. The ABI in it is a text, as starknet.js writes it, because the class hash covers that.
-// The hash is in `chains/src/starknet/network.rs`.
+// The hash is in `chains/src/starknet/address.rs`.
 
 use starknet::account::Call;
 

@@ -11,8 +11,9 @@ use strongroom_ledger::Digest;
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
     ReadLog as _, SqliteAudit, SqliteLog,
-    conformance::{append_payloads, long_payload},
 };
+use strongroom_test_log::BlockingAudit as _;
+use strongroom_test_log::{append_payloads, long_payload};
 use strongroom_tests::deployment::{Deployment, Networks, Programs, ServerProcess};
 use strongroom_tests::journey::{Payment, amounts};
 use strongroom_tests::postgres::Cluster;

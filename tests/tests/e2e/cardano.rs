@@ -44,7 +44,7 @@ fn shares_and_hsms_pay_ada_from_several_clients_addresses() {
         let account = custody.account.clone();
         let payment = Payment { custody, destination: destination.clone(), amount, fee_cap };
         let confirmed = strongroom.withdraw(&payment);
-        let id = text(&confirmed["transaction"], "transaction_id");
+        let id = text(&confirmed["transaction"], "txid");
         assert!(strongroom.node_knows(NETWORK, &id));
         assert_eq!(strongroom.networks.cardano().balance(&destination, "lovelace"), paid);
         let fee: u128 = text(&confirmed["transaction"], "fee").parse().unwrap();

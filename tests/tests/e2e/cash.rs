@@ -29,7 +29,7 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         let destination = destination.clone();
         let payment = Payment { custody, destination, amount, fee_cap };
         let paid = strongroom.withdraw(&payment);
-        assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "transaction_id")));
+        assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
         // All that is left, which is change.
         let amount = strongroom.desk.available(&account);
         assert!(amount < deposit - payment.amount && amount >= deposit - payment.amount - fee_cap);
@@ -41,6 +41,27 @@ fn shares_and_hsms_pay_bitcoin_cash_and_never_spend_cashtokens() {
         assert_eq!(strongroom.desk.available(&account), 0);
         assert!(node.must("gettxout", json!([tokens, 0]))["tokenData"].is_object());
     }
+    the_audit_agrees(&strongroom);
+    strongroom.stop();
+}
+
+#[test]
+#[ignore = "needs bchd, which takes minutes to build: make test-all"]
+fn a_full_node_of_bitcoin_cash_accepts_payments() {
+    let root = tempfile::tempdir().unwrap();
+    let mut strongroom = Deployment::start(root.path(), Networks::with_bchd());
+    let destination = strongroom.outside_address(NETWORK);
+    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let custody = strongroom.desk.custody(NETWORK);
+    let (deposit, amount, fee_cap) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposit);
+    let payment = Payment { custody, destination, amount, fee_cap };
+    // The second payment spends the change of the first.
+    for _ in 0..2 {
+        let paid = strongroom.withdraw(&payment);
+        assert!(strongroom.node_knows(NETWORK, &text(&paid["transaction"], "txid")));
+    }
+    strongroom.agrees_with_its_chain(NETWORK);
     the_audit_agrees(&strongroom);
     strongroom.stop();
 }

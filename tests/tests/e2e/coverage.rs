@@ -30,7 +30,9 @@ fn with_too_few_witnesses_only_signing_stops() {
     strongroom.desk.approve(&proposal);
     let path = format!("/transactions/{transfer}");
     let waiting = strongroom.desk.initiator().wait(&path, TIMEOUT, |story| {
-        story["waiting"].as_str().is_some_and(|reason| reason.contains("of 3 cosignatures"))
+        story["transaction"]["waiting"]
+            .as_str()
+            .is_some_and(|reason| reason.contains("of 3 cosignatures"))
     });
     assert_eq!(waiting["transaction"]["state"], "signing");
     let view = strongroom.desk.initiator().get("/log/checkpoint").ok();

@@ -431,7 +431,7 @@ fn two_of_three_signers_sign_and_one_alone_waits() {
         lost.filter(|signer| signer["state"] == "unreachable").count() == 2
     });
     let waiting = walk.strongroom.desk.wait_for(&transfer, &["approved", "signing"]);
-    assert!(waiting["transaction"]["transaction_id"].is_null(), "{waiting}");
+    assert!(waiting["transaction"]["txid"].is_null(), "{waiting}");
     walk.strongroom.signers[0].start();
     walk.settle(&transfer);
     walk.everybody_was_paid_once();

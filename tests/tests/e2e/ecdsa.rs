@@ -31,7 +31,7 @@ fn shares_pay_on_ethereum_after_a_signer_was_killed() {
     let paid = strongroom.withdraw(&payment);
     // The chain has recovered the wallet's address from the signature.
     let sent = |story: &Value| {
-        let id = text(&story["transaction"], "transaction_id");
+        let id = text(&story["transaction"], "txid");
         let seen = strongroom.networks.ethereum.must("eth_getTransactionByHash", json!([id]));
         text(&seen, "from").to_lowercase()
     };

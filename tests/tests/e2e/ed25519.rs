@@ -29,7 +29,7 @@ fn backed_up(strongroom: &Deployment, signer: usize, key: &str) -> String {
     let pieces = folder.path().to_str().unwrap();
     let to = word.to_str().unwrap();
     let arguments = ["backup", "--key", key, "--officers", &officers.join(","), "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--word", to]].concat();
+    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
     at_desk(strongroom, signer, &arguments, "");
     let word: Value = serde_json::from_slice(&std::fs::read(&word).unwrap()).unwrap();
     strongroom.desk.initiator().post(&format!("/keys/{key}/backups"), &word).ok();

@@ -20,7 +20,7 @@ fn coins_and_tokens_are_paid_on(network: Network) {
     strongroom.deposit(&custody, deposit);
     let payment = Payment { custody: custody.clone(), destination, amount, fee_cap };
     let confirmed = strongroom.withdraw(&payment);
-    assert!(strongroom.node_knows(network, &text(&confirmed["transaction"], "transaction_id")));
+    assert!(strongroom.node_knows(network, &text(&confirmed["transaction"], "txid")));
     let left = || {
         let left = strongroom.desk.available(&custody.account);
         let request = json!([custody.address, "latest"]);

@@ -33,7 +33,7 @@ fn an_unsigned_transfer_that_expires_releases_its_hold() {
             signer.signal("CONT");
         }
         let failed = strongroom.desk.wait_for(&transfer, &["failed"]);
-        assert!(failed["transaction"]["transaction_id"].is_null(), "{failed}");
+        assert!(failed["transaction"]["txid"].is_null(), "{failed}");
         let path = format!("/accounts/{}", custody.account);
         let given_back = |account: &serde_json::Value| {
             account["account"]["available"] == deposit.to_string().as_str()

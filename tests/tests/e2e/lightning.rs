@@ -116,7 +116,7 @@ impl House {
     fn refill(&mut self, amount: u128) -> u128 {
         let (_, _, fee_cap) = amounts(NETWORK);
         let custody = self.cover.clone();
-        let destination = self.strongroom.gate().fills.clone();
+        let destination = self.strongroom.gate().funding.clone();
         self.strongroom.desk.allow(&[(custody.network, destination.clone())]);
         fee(&self.strongroom.withdraw(&Payment { custody, destination, amount, fee_cap }))
     }
@@ -352,7 +352,7 @@ fn a_force_closed_channel_changes_no_clients_balance() {
     house.strongroom.reconcile();
     let differences =
         house.mine_until("/differences", |differences| differences["items"][0].is_object());
-    let balance = &differences["items"][0]["what"]["balance"];
+    let balance = &differences["items"][0]["kind"]["balance"];
     let [chain, ledger] =
         ["chain", "ledger"].map(|side| text(balance, side).parse::<u128>().unwrap());
     assert!(chain < ledger, "{differences}");

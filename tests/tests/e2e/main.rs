@@ -58,6 +58,8 @@ mod programs;
 #[cfg(test)]
 mod regulator;
 #[cfg(test)]
+mod releases;
+#[cfg(test)]
 mod renewal;
 #[cfg(test)]
 mod reserves;

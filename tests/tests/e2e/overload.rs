@@ -9,6 +9,7 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_store::{Position, SqliteAudit};
+use strongroom_test_log::BlockingAudit as _;
 use strongroom_tests::deployment::{Deployment, Networks};
 use strongroom_tests::journey::{TIMEOUT, text};
 use strongroom_tests::logged::events;
@@ -96,7 +97,7 @@ fn asset() -> String {
 
 /// The ids of the accounts in the log, which is verified while it is read.
 fn in_the_log(strongroom: &Deployment) -> BTreeSet<String> {
-    let log = SqliteAudit::open_read_only(strongroom.log_file()).unwrap();
+    let mut log = SqliteAudit::open_read_only(strongroom.log_file()).unwrap();
     let head = log.verify_all().unwrap();
     let mut next = Position::FIRST;
     let mut accounts = BTreeSet::new();

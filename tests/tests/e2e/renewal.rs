@@ -15,6 +15,7 @@ use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use strongroom_signer::{consumption::Record, journal::Journal};
 use strongroom_signer_connection::TlsKey;
 use strongroom_store::{Head, SqliteAudit};
+use strongroom_test_log::BlockingAudit as _;
 use strongroom_tests::{
     deployment::{Deployment, Networks},
     journey::{Payment, amounts, text},

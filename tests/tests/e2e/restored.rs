@@ -356,7 +356,7 @@ fn nothing_is_signed_twice_after_a_quorum_gives_up_entries() {
     house.strongroom.desk.approve_as(&approvers[1], &proposal).unwrap();
     house.is_refused_as_consumed();
     let story = client.get(&format!("/transactions/{consumed}")).ok();
-    assert!(story["transaction"]["transaction_id"].is_null(), "{story}");
+    assert!(story["transaction"]["txid"].is_null(), "{story}");
     house.strongroom.networks.mine(NETWORK, 3);
     assert_eq!(house.received(&house.second), payment.amount, "paid once, before: {story}");
     house.strongroom.receipt(&paid, "transfer.confirmed");

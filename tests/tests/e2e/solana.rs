@@ -33,7 +33,7 @@ fn the_ledger_has_what_payments_of_sol_cost() {
         let own = custody.address.clone();
         let payment = Payment { custody, destination: destination.clone(), amount, fee_cap };
         let confirmed = strongroom.withdraw(&payment);
-        let id = text(&confirmed["transaction"], "transaction_id");
+        let id = text(&confirmed["transaction"], "txid");
         assert!(strongroom.node_knows(NETWORK, &id));
         let node = strongroom.networks.solana();
         assert_eq!(node.balance(&destination), paid);

@@ -218,9 +218,7 @@ fn one_withdrawal_on_each_chain_from_request_to_proof() {
         heard.push(repeated_requests_get_the_same_answer(&strongroom, &payment));
         heard.push(an_auditor_cannot_request_payments(&strongroom, &payment));
         let confirmed = strongroom.withdraw(&payment);
-        assert!(
-            strongroom.node_knows(*network, &text(&confirmed["transaction"], "transaction_id"))
-        );
+        assert!(strongroom.node_knows(*network, &text(&confirmed["transaction"], "txid")));
         let transfer = text(&confirmed["transaction"], "transaction");
         let (file, proven) = strongroom.receipt(&transfer, "transfer.confirmed");
         assert!(proven.contains("transfer.confirmed") && proven.contains(&transfer), "{proven}");

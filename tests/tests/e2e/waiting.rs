@@ -122,7 +122,7 @@ fn reconciliation_finds_a_utxo_that_is_not_in_the_ledger() {
     let differences = house.officer().wait("/differences", TIMEOUT, has_items);
     let difference = &differences["items"][0];
     assert_eq!(difference["owner"], auditor.as_str(), "{difference}");
-    let what = &difference["what"]["balance"];
+    let what = &difference["kind"]["balance"];
     let units = |name: &str| text(what, name).parse::<u128>().unwrap();
     assert_eq!(units("chain") - units("ledger"), 4_321, "{difference}");
     // Reconciliation reports the difference once, and a person explains it.
@@ -155,12 +155,9 @@ fn ether_from_a_contract_is_found_and_credited_with_an_approval() {
     let more = json!({ "difference": difference, "amount": (paid + 1).to_string() });
     let more = client().post("/proposals", &json!({ "subject": { "credit-difference": more } }));
     assert_eq!(more.refused(), "difference-state");
-    let mut credit = strongroom.desk.programs.server();
-    credit.args(["difference", "credit", &difference, "--amount", &paid.to_string()]);
-    credit.arg("--config").arg(officer.config(&strongroom.desk.url));
-    let output = credit.output().unwrap();
-    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let answer: Value = serde_json::from_slice(&output.stdout).unwrap();
+    let credit = json!({ "difference": difference, "amount": paid.to_string() });
+    let credit = json!({ "subject": { "credit-difference": credit } });
+    let answer = client().post("/proposals", &credit).ok();
     strongroom.desk.approve(&text(&answer, "proposal"));
     client().wait(&format!("/accounts/{}", custody.account), TIMEOUT, |account| {
         account["account"]["available"] == (2 * paid).to_string().as_str()

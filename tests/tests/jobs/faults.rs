@@ -9,9 +9,10 @@ use std::time::Duration;
 use strongroom_domain::Recorded;
 use strongroom_ledger::{Digest, Head, Position, Tile};
 use strongroom_store::{
-    Append, AppendError, AppendLog, Appended, BoxFuture, MemoryLog, ReadError, ReadLog, Record,
-    StoredOutcome, Subscription,
+    Append, AppendError, AppendLog, Appended, BoxFuture, ReadError, ReadLog, Record, StoredOutcome,
+    Subscription,
 };
+use strongroom_test_log::MemoryLog;
 use strongroom_tests::logged;
 use tokio::sync::watch;
 

@@ -109,10 +109,10 @@ impl CoreNode {
             "getblockhash" => json!(self.hash(parameter.as_u64().unwrap().try_into().unwrap())),
             "getblock" | "getblockheader" => {
                 let height = (0..=tip).find(|height| *parameter == self.hash(*height)).unwrap();
-                let transaction = height.checked_sub(2).map(|number| &transactions[number].0);
+                let transaction = height.checked_sub(2).map(|number| &transactions[number]);
                 let is_whole = request["params"][1] == json!(2);
-                let shown = |transaction: &SignedView| {
-                    if is_whole { whole(transaction) } else { json!(transaction.id) }
+                let shown = |(transaction, raw): &(SignedView, String)| {
+                    if is_whole { whole(transaction, raw) } else { json!(transaction.id) }
                 };
                 json!({
                     "hash": parameter, "height": height, "confirmations": tip - height + 1,
@@ -168,10 +168,10 @@ impl CoreNode {
 }
 
 /// A transaction in a block's whole form, without its outputs.
-fn whole(transaction: &SignedView) -> Value {
+fn whole(transaction: &SignedView, raw: &str) -> Value {
     let inputs =
         transaction.spends.iter().map(|coin| json!({ "txid": &*coin.txid, "vout": coin.vout }));
-    json!({ "txid": transaction.id, "vin": inputs.collect::<Vec<_>>(), "vout": [] })
+    json!({ "txid": transaction.id, "vin": inputs.collect::<Vec<_>>(), "vout": [], "hex": raw })
 }
 
 /// A node of an EVM network that takes each transaction into a block of its own, for a price of 1 wei for each gas.

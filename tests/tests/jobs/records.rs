@@ -98,11 +98,11 @@ impl Scenario for PriceReading {
         found(log).await;
         let quote = |network: Network| {
             let asset = network.native_asset();
-            let reference = label("usd");
+            let currency = label("usd");
             let minor_units = Amount::new(100);
             let at = clock();
             let signature = Bytes::default();
-            let mut quoted = Quoted { asset, reference, minor_units, at, signature };
+            let mut quoted = Quoted { asset, currency, minor_units, at, signature };
             quoted.signature = sign(&price_source(), &statement::price(&Quote::from(&quoted)));
             quoted
         };
@@ -441,7 +441,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let handle = worker.handle();
     let gaps = || {
         let open = |state: &State| {
-            state.reconciliation.open().map(|(_, open)| open.what.gap()).collect::<Vec<_>>()
+            state.reconciliation.open().map(|(_, open)| open.kind.gap()).collect::<Vec<_>>()
         };
         institution.house.bus.read(open)
     };

@@ -59,7 +59,7 @@ impl Node {
         worker.start(Blocks {
             bus: bus.clone(),
             nodes: Arc::clone(nodes),
-            cursors: Arc::new(CursorFolder::new(self.cursors.path().to_owned())),
+            cursors: CursorFolder::new(self.cursors.path().to_owned()),
             birth_heights: BTreeMap::new(),
             interval: Duration::from_secs(1),
             worker: worker.handle(),
@@ -191,7 +191,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     });
     let owner = bus.read(|state| *state.charter.in_force().unwrap().people.keys().next().unwrap());
     let difference = DifferenceId(Uuid::now_v7());
-    let what = DifferenceKind::Balance {
+    let kind = DifferenceKind::Balance {
         wallet,
         asset: ETHEREUM.native_asset(),
         ledger: Amount::new(5),
@@ -199,8 +199,8 @@ async fn waits_for_a_difference(is_takeover: bool) {
         address: None,
         block: BlockRef { height: 4, hash: "ff".repeat(32) },
     };
-    let difference_found = DifferenceFound { difference, what, owner };
-    let run = async |command| bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+    let difference_found = DifferenceFound { difference, kind, owner };
+    let run = async |command| bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
     run(Command::FindDifference(difference_found)).await;
     is_lost.store(false, Ordering::Relaxed);
     if is_takeover {

@@ -39,7 +39,7 @@ async fn admit(house: &House, account: AccountId) {
     let mut policy = house.bus.read(|state| state.charter.in_force().unwrap().policy.clone());
     policy.version += 1;
     let id = "erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359".parse().unwrap();
-    let usdc = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+    let usdc = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
     policy.tokens.0.insert(token(), usdc);
     let cap = Amount::new(2_000_000);
     let per_day = Amount::new(10_000_000);

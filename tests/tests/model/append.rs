@@ -13,7 +13,7 @@ use strongroom_domain::transfer::{
     Abandoned, Abstention, Approved, AttemptAuthorised, AttemptRefused, AttemptSigned, Confirmed,
     Failed, ReturnAuthorised, ReturnPurpose, Stopped, Transfer, TransferEvent,
 };
-use strongroom_domain::wallet::{CoinsReleased, WalletEvent};
+use strongroom_domain::wallet::{UtxosReleased, WalletEvent};
 use strongroom_domain::{
     Amount, Bytes, Command, Event, Refusal, Rule, Spends, State, Stream, Timestamp, decide,
 };
@@ -228,7 +228,7 @@ fn authorise(state: &State, transfer: u8, tx: TxId, coins: Set, signers: Set) ->
         let returned = ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt };
         return Command::AuthoriseReturn { transfer, returned };
     }
-    let spends = Spends::Coins(members(coins).map(cast::outpoint).collect());
+    let spends = Spends::Utxos(members(coins).map(cast::outpoint).collect());
     Command::AuthoriseAttempt { transfer, attempt, spends }
 }
 
@@ -315,7 +315,7 @@ fn fail_unheard(transfer: u8, release: bool) -> Vec<(Stream, Event)> {
         (Stream::Account(ACCOUNT), AccountEvent::from(HoldVoided { transfer: id }).into()),
     ];
     if release {
-        let released = CoinsReleased { transfer: id };
+        let released = UtxosReleased { transfer: id };
         events.push((Stream::Wallet(WALLET), WalletEvent::from(released).into()));
     }
     events

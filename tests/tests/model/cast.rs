@@ -203,7 +203,7 @@ fn policy(locked: bool) -> Policy {
         rule("every-asset", Demand::Permit),
         rule("known", Allowlist { cooling_off_s: 0 }.into()),
         rule("two-agree", Approvals { require: quorum() }.into()),
-        rule("fees", FeeCap { asset, most: Amount::new(FEE_CAP) }.into()),
+        rule("fees", FeeCap { asset, max: Amount::new(FEE_CAP) }.into()),
     ];
     let mut lifetime = LIFETIME;
     if locked {
@@ -274,6 +274,7 @@ fn enrolment(number: u8) -> Enrolment {
 
 fn found(locked: bool) -> Command {
     let charter = CharterText {
+        edition: strongroom_domain::charter::NEWEST_EDITION,
         log: LOG,
         name: label("model"),
         log_key: public(&secret(4, 0)),

@@ -242,9 +242,9 @@ impl Life {
             "account.hold-placed" => self.hold.placed += 1,
             "account.hold-voided" => self.hold.freed += 1,
             "account.hold-posted" => self.hold.spent += 1,
-            "wallet.coins-reserved" => self.coins.placed += 1,
-            "wallet.coins-released" => self.coins.freed += 1,
-            "wallet.coins-spent" => self.coins.spent += 1,
+            "wallet.utxos-reserved" => self.coins.placed += 1,
+            "wallet.utxos-released" => self.coins.freed += 1,
+            "wallet.utxos-spent" => self.coins.spent += 1,
             _ => {
                 let end = match kind {
                     "transfer.refused" | "transfer.rejected" | "transfer.cancelled"

@@ -22,7 +22,7 @@ static EXPORTED: &[(&Report, &str)] = &[
     (
         &TRANSFERS,
         "requested_at client_label asset amount value currency state destination_label destination reference paid fee \
-         network wallet_label transaction_id client transaction",
+         network wallet_label txid client transaction",
     ),
     (
         &DEPOSITS,
@@ -37,7 +37,7 @@ static EXPORTED: &[(&Report, &str)] = &[
         "time client_label asset received paid fee balance shortfall purpose reference deposit transaction proposal \
          account",
     ),
-    (&CLIENTS, "label totals standing class review_by created_at client"),
+    (&CLIENTS, "label totals status class review_by created_at client"),
     (&ACCOUNTS, "client_label label asset total pending available shortfall client account"),
     (&WALLETS, "label network tier holdings created_at wallet"),
     (&DESTINATIONS, "label network address listed added_at payment_count paid"),

@@ -1,16 +1,17 @@
 //! Describes the routes of reports in OpenAPI, from their columns.
 
+#![expect(clippy::indexing_slicing, reason = "a missing field of JSON is null, or is created")]
+
 use std::iter::once;
 
 use serde_json::{Map, Value, json};
 use strongroom_projections::{Column, ENTRIES, Kind, Report};
-use utoipa::IntoResponses as _;
 
 use super::csv;
 use crate::{
     application::{Detail, columns, key_column},
     reports::{ENDPOINTS, Endpoint},
-    rest::Problems,
+    rest::document::reference,
 };
 
 /// An id, for examples.
@@ -21,20 +22,16 @@ type Schemas = Map<String, Value>;
 pub(super) static POSITION: Column =
     Column::integer("position", "The position of the log entry that created the row.");
 
-/// The GET operations of all reports by path, and the schemas that they use.
-pub(in crate::rest) fn documentation() -> (Vec<(String, Value)>, Schemas) {
-    let mut operations = Vec::new();
-    let mut schemas = Schemas::new();
+/// Adds the routes of all reports to the OpenAPI document, and the schemas that they use.
+pub(in crate::rest) fn describe_reports(paths: &mut Value, schemas: &mut Schemas) {
     for endpoint in ENDPOINTS {
-        define_row(endpoint.report, &mut schemas);
-        let operation =
-            if endpoint.newest { newest(endpoint) } else { list(endpoint, &mut schemas) };
-        operations.push((endpoint.path.to_owned(), operation));
+        define_row(endpoint.report, schemas);
+        paths[endpoint.path]["get"] =
+            if endpoint.newest { newest(endpoint) } else { list(endpoint, schemas) };
         if endpoint.item.is_some() {
-            operations.push((endpoint.item_path(), item(endpoint, &mut schemas)));
+            paths[endpoint.item_path()]["get"] = item(endpoint, schemas);
         }
     }
-    (operations, schemas)
 }
 
 fn newest(endpoint: &Endpoint) -> Value {
@@ -72,16 +69,14 @@ fn list(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
         if let Some((_, value)) = endpoint.default.filter(|(name, _)| *name == column.name) {
             description = format!("{description} Default: `{value}`.");
         }
-        parameter(column, "query", &description)
+        parameter(column, &description)
     });
-    let paging = endpoint
-        .lookups()
-        .chain(PAGING)
-        .map(|column| parameter(column, "query", column.description));
+    let sorting = sorting(endpoint);
+    let others =
+        endpoint.lookups().chain(PAGING).map(|column| parameter(column, column.description));
     let id = endpoint.path.rsplit('/').next().unwrap_or(endpoint.report.name);
     let (summary, _) = endpoint.report.description.split_once('.').unwrap_or_default();
-    let sorting = sorting(endpoint);
-    let parameters: Vec<_> = filters.chain(paging).chain(sorting).collect();
+    let parameters: Vec<_> = filters.chain(others).chain(sorting).collect();
     operation(endpoint, id, &format!("{summary}."), &parameters, &content)
 }
 
@@ -107,8 +102,8 @@ fn sorting(endpoint: &Endpoint) -> Vec<Value> {
     let names: Vec<_> = endpoint.sortable().map(|column| format!("`{}`", column.name)).collect();
     let description = format!("{} {}.", SORT.description, names.join(", "));
     let sort = Column { example: first.name, ..SORT };
-    let after_value = parameter(&AFTER_VALUE, "query", AFTER_VALUE.description);
-    vec![parameter(&sort, "query", &description), after_value]
+    let after_value = parameter(&AFTER_VALUE, AFTER_VALUE.description);
+    vec![parameter(&sort, &description), after_value]
 }
 
 const BELONGS: &str = "what belongs to it: of each list at most the newest 500";
@@ -117,11 +112,10 @@ fn item(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
     let report = endpoint.report;
     let content = json!({ "application/json": { "schema": details(endpoint, schemas) } });
     let key = report.column(key_column(report)).unwrap_or(&POSITION);
-    let mut id = parameter(key, "path", key.description);
-    if let Some(id) = id.as_object_mut() {
-        id.insert("name".to_owned(), "id".into());
-        id.insert("required".to_owned(), true.into());
-    }
+    let mut id = parameter(key, key.description);
+    id["name"] = "id".into();
+    id["in"] = "path".into();
+    id["required"] = true.into();
     let summary = format!("One {}, with {BELONGS}.", report.row);
     operation(endpoint, report.row, &summary, &[id], &content)
 }
@@ -133,9 +127,7 @@ fn details(endpoint: &Endpoint, schemas: &mut Schemas) -> Value {
         return reference(&row);
     }
     let describe = |mut schema: Value, report: &Report| {
-        if let Some(schema) = schema.as_object_mut() {
-            schema.insert("description".to_owned(), report.description.into());
-        }
+        schema["description"] = report.description.into();
         schema
     };
     let mut properties = Map::new();
@@ -170,23 +162,18 @@ fn operation(
     parameters: &[Value],
     content: &Value,
 ) -> Value {
-    let mut responses = serde_json::to_value(Problems::responses()).unwrap_or_default();
-    if let Some(responses) = responses.as_object_mut() {
-        let answer = json!({ "description": "What was found.", "content": content });
-        responses.insert("200".to_owned(), answer);
-    }
     let tag = endpoint.path.rsplit('/').next();
     json!({
         "operationId": id, "tags": [tag], "summary": summary,
         "description": endpoint.report.description, "parameters": parameters,
-        "responses": responses,
+        "responses": { "200": { "description": "What was found.", "content": content } },
     })
 }
 
-fn parameter(column: &Column, place: &str, description: &str) -> Value {
+fn parameter(column: &Column, description: &str) -> Value {
     json!({
-        "name": column.name, "in": place, "required": false, "description": description,
-        "schema": kind(column), "example": example(column),
+        "name": column.name, "in": "query", "required": false, "description": description,
+        "schema": kind("", column, &mut Schemas::new()), "example": example(column),
     })
 }
 
@@ -215,39 +202,23 @@ fn rows(report: &Report, schemas: &mut Schemas) -> Value {
 
 /// Describes a column of `owner`.
 fn schema(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
-    let mut inner = |fields: &'static [Column]| {
-        let name = format!("{owner}{}", pascal_case(column.name));
-        let fields: Vec<_> = fields.iter().collect();
-        define(&name, column.description, &fields, schemas)
-    };
-    let mut schema = match column.kind {
-        Kind::Object(fields) => inner(fields),
-        Kind::Objects(fields) => json!({ "type": "array", "items": inner(fields) }),
-        Kind::Rows(report) => rows(report, schemas),
-        Kind::Id
-        | Kind::Ids
-        | Kind::Text
-        | Kind::Amount
-        | Kind::Time
-        | Kind::Integer
-        | Kind::Boolean
-        | Kind::OneOf(_)
-        | Kind::Json => kind(column),
-    };
+    let mut schema = kind(owner, column, schemas);
     if !column.required {
         allow_null(&mut schema);
     }
-    if let Some(schema) = schema.as_object_mut() {
-        schema.insert("description".to_owned(), column.description.into());
-        if let Some(example) = example(column) {
-            schema.insert("examples".to_owned(), json!([example]));
-        }
+    schema["description"] = column.description.into();
+    if let Some(example) = example(column) {
+        schema["examples"] = json!([example]);
     }
     schema
 }
 
 /// What a single value looks like.
-fn kind(column: &Column) -> Value {
+fn kind(owner: &str, column: &Column, schemas: &mut Schemas) -> Value {
+    let mut inner = |fields: &'static [Column]| {
+        let name = format!("{owner}{}", pascal_case(column.name));
+        define(&name, column.description, &Vec::from_iter(fields), schemas)
+    };
     let id = || json!({ "type": "string", "format": "uuid" });
     match column.kind {
         Kind::Id => id(),
@@ -258,7 +229,10 @@ fn kind(column: &Column) -> Value {
         Kind::Integer => json!({ "type": "integer", "minimum": 0 }),
         Kind::Boolean => json!({ "type": "boolean" }),
         Kind::OneOf(values) => json!({ "type": "string", "enum": values }),
-        Kind::Json | Kind::Object(_) | Kind::Objects(_) | Kind::Rows(_) => json!({}),
+        Kind::Json => json!({}),
+        Kind::Object(fields) => inner(fields),
+        Kind::Objects(fields) => json!({ "type": "array", "items": inner(fields) }),
+        Kind::Rows(report) => rows(report, schemas),
     }
 }
 
@@ -290,11 +264,7 @@ pub(in crate::rest) fn example(column: &Column) -> Option<Value> {
     }
 }
 
-fn reference(name: &str) -> Value {
-    json!({ "$ref": format!("#/components/schemas/{name}") })
-}
-
-pub(in crate::rest) fn pascal_case(name: &str) -> String {
+pub(crate) fn pascal_case(name: &str) -> String {
     let word = |word: &str| {
         let mut letters = word.chars();
         let first = letters.next().map(|first| first.to_ascii_uppercase());

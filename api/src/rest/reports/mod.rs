@@ -4,7 +4,8 @@ mod csv;
 mod document;
 pub(super) mod statements;
 
-pub(super) use document::{ID, documentation, example, pascal_case};
+pub(crate) use document::pascal_case;
+pub(super) use document::{ID, describe_reports, example};
 
 use std::{collections::BTreeSet, fmt::Write as _};
 

@@ -3,8 +3,8 @@
 use axum::{
     Json,
     extract::State,
-    http::{HeaderMap, Uri, header::CONTENT_TYPE},
-    response::{IntoResponse, Response},
+    http::{HeaderMap, Uri},
+    response::{IntoResponse as _, Response},
 };
 use serde::Deserialize;
 use strongroom_domain::{AccountId, Date};
@@ -16,7 +16,7 @@ use crate::{
     application::{AccountStatement, Application, Paging},
     caller::Caller,
     rest::{
-        Problem, Problems,
+        Problem,
         body::{Id, QueryParameters},
     },
 };
@@ -46,7 +46,7 @@ pub(in crate::rest) struct ReadStatement {
 #[utoipa::path(get, path = "/api/v1/accounts/{id}/statement", tag = "accounts",
     params(("id" = uuid::Uuid, Path, description = "The account's id."), ReadStatement),
     responses((status = 200, description = "The statement.",
-        content((AccountStatement = "application/json"), (String = "text/csv"))), Problems))]
+        content((AccountStatement = "application/json"), (String = "text/csv")))))]
 pub(in crate::rest) async fn account_statement(
     State(application): State<Application>,
     caller: Caller,
@@ -81,13 +81,12 @@ pub(in crate::rest) struct PostingEvent {
 #[utoipa::path(get, path = "/api/v1/postings/{position}/receipt", tag = "postings",
     params(("position" = u64, Path, description = "The posting's `position`."), PostingEvent),
     responses((status = 200, description = "The receipt.", body = String,
-        content_type = "text/plain"), Problems))]
+        content_type = "text/plain")))]
 pub(in crate::rest) async fn posting_receipt(
     State(application): State<Application>,
     caller: Caller,
     Id(position): Id<u64>,
     QueryParameters(posting): QueryParameters<PostingEvent>,
-) -> Result<impl IntoResponse, Problem> {
-    let text = application.posting_receipt(&caller, position, posting.event).await?;
-    Ok(([(CONTENT_TYPE, "text/plain; charset=utf-8")], text))
+) -> Result<String, Problem> {
+    Ok(application.posting_receipt(&caller, position, posting.event).await?)
 }

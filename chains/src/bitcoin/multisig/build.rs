@@ -1,39 +1,25 @@
 //! Builds the unsigned transaction of an [`Intent`] and a [`Plan`] for a multisig wallet.
+//!
+//! Replacements and cancellations have the same UTXOs, with the proofs of their amounts.
 
 use super::{
     super::{
-        BuildError, Chain, Destination, Plan,
-        build::{input, is_balanced, output, sort_outputs},
+        Bid, BidError, BuildError, Chain, Ownership, Plan, SatPerKvb, WeightUnits,
+        build::{output, payment_outputs, transaction},
+        fee::{rate, weight_with},
         message::to_sign,
         outpoint,
+        replace::{Replaced, remainder, sats},
     },
-    Descriptor, PartlySigned, Places, ReadError, UnsignedTx,
+    Descriptor, PartlySigned, Places, UnsignedTx,
     unsigned::{MAX_LOGGED_BYTES, Spent},
 };
 use crate::{Sender, TransactionError, family::bad};
-use bitcoin::{Transaction, TxOut, absolute::LockTime, consensus::encode, transaction::Version};
+use bitcoin::{Transaction, TxOut, consensus::encode};
 use strongroom_domain::{
-    AddressPath, Bytes, Intent,
+    AddressPath, Amount, Branch, Bytes, Intent,
     wallet::{Coin, OutPoint},
 };
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum MultisigBuildError {
-    #[error(transparent)]
-    Build(#[from] BuildError),
-    /// P2WSH signers need the whole transaction to verify the amount.
-    #[error("the transaction that created the UTXO {coin} is missing, or another one was given")]
-    NoPrevious { coin: OutPoint },
-    #[error("the descriptor has no address {path}")]
-    NoAddress { path: AddressPath },
-    #[error(
-        "{coins} UTXOs have {actual} bytes with the transactions that created them; the log has room for \
-         {MAX_LOGGED_BYTES} for each transaction: spend fewer UTXOs at a time"
-    )]
-    TooLarge { coins: usize, actual: usize },
-    #[error("the built transaction is invalid: {0}")]
-    Malformed(#[from] ReadError),
-}
 
 /// Builds the unsigned transaction: version 2, no lock time, replaceable (BIP 125), inputs and
 /// outputs in the order of BIP 69. `previous` returns the whole transaction that created a UTXO,
@@ -45,24 +31,9 @@ pub fn build(
     plan: &Plan,
     change: AddressPath,
     previous: impl Fn(&OutPoint) -> Option<Bytes>,
-) -> Result<UnsignedTx, MultisigBuildError> {
-    if intent.network() != chain.network {
-        let actual = intent.network();
-        let expected = chain.network;
-        return Err(BuildError::Network { actual, expected }.into());
-    }
-    let destination =
-        Destination::parse(chain, intent.destination.as_str()).map_err(BuildError::Destination)?;
-    let amount = intent.amount_after_fee(plan.fee).map_err(BuildError::from)?;
-    let mut outputs = vec![output(amount, destination.script())?];
-    if let Some(amount) = plan.change {
-        let scripts = descriptor.scripts(change);
-        let scripts = scripts.ok_or(MultisigBuildError::NoAddress { path: change })?;
-        outputs.push(output(amount, scripts.output)?);
-    }
-    if !is_balanced(plan, amount) {
-        return Err(BuildError::Unbalanced.into());
-    }
+) -> Result<UnsignedTx, BuildError> {
+    let outputs =
+        payment_outputs(chain, intent, plan, || Ok(descriptor.scripts_at(change)?.output))?;
     build_with(chain, descriptor, &plan.inputs, outputs, change, previous)
 }
 
@@ -71,28 +42,19 @@ pub(super) fn build_with(
     chain: &'static Chain,
     descriptor: &Descriptor,
     coins: &[Coin],
-    mut outputs: Vec<TxOut>,
+    outputs: Vec<TxOut>,
     change: AddressPath,
     previous: impl Fn(&OutPoint) -> Option<Bytes>,
-) -> Result<UnsignedTx, MultisigBuildError> {
-    sort_outputs(&mut outputs);
-    let mut coins = coins.to_vec();
-    coins.sort_by(|a, b| a.outpoint.cmp(&b.outpoint));
-    let transaction = Transaction {
-        version: Version::TWO,
-        lock_time: LockTime::ZERO,
-        input: coins.iter().map(|coin| input(&coin.outpoint)).collect::<Result<_, _>>()?,
-        output: outputs,
-    };
+) -> Result<UnsignedTx, BuildError> {
+    let (transaction, coins) = transaction(coins, outputs)?;
     let spent = coins.iter().map(|coin| {
-        let scripts = descriptor.scripts(coin.path);
-        let scripts = scripts.ok_or(MultisigBuildError::NoAddress { path: coin.path })?;
+        let scripts = descriptor.scripts_at(coin.path)?;
         let spent_output = output(coin.amount, scripts.output.clone())?;
         let needed = UnsignedTx::needs_previous(descriptor.shape());
         let previous = if needed { Some(previous_transaction(coin, &previous)?) } else { None };
         Ok(Spent { output: spent_output, path: coin.path, scripts, previous })
     });
-    let spent = spent.collect::<Result<_, MultisigBuildError>>()?;
+    let spent = spent.collect::<Result<_, BuildError>>()?;
     let own = descriptor.scripts(change);
     let returns = transaction.output.iter().map(|paid| {
         let own = own.as_ref().filter(|own| own.output == paid.script_pubkey)?;
@@ -103,13 +65,11 @@ pub(super) fn build_with(
     // Reading verifies the amounts of the UTXOs, which building doesn't. So a wrong transaction is
     // refused here, and not by signers when it is in the log.
     let bytes = built.to_bytes();
-    let coins = coins.len();
-    let size = bytes.as_slice().len();
-    if size > MAX_LOGGED_BYTES {
-        return Err(MultisigBuildError::TooLarge { coins, actual: size });
+    let actual = bytes.as_slice().len();
+    if actual > MAX_LOGGED_BYTES {
+        return Err(BuildError::TooLarge { coins: coins.len(), actual });
     }
-    let offered = PartlySigned::read(chain, descriptor, bytes.as_slice())?;
-    Ok(offered.unsigned)
+    Ok(PartlySigned::read(chain, descriptor, bytes.as_slice())?.unsigned)
 }
 
 impl UnsignedTx {
@@ -124,8 +84,8 @@ impl UnsignedTx {
         descriptor: Descriptor,
         path: AddressPath,
         text: &str,
-    ) -> Result<Self, MultisigBuildError> {
-        let scripts = descriptor.scripts(path).ok_or(MultisigBuildError::NoAddress { path })?;
+    ) -> Result<Self, BuildError> {
+        let scripts = descriptor.scripts_at(path)?;
         let (transaction, output) = to_sign(scripts.output.clone(), text);
         let spent = vec![Spent { output, path, scripts, previous: None }];
         Ok(Self { chain, descriptor, transaction, spent, returns: vec![None] })
@@ -135,8 +95,8 @@ impl UnsignedTx {
 fn previous_transaction(
     coin: &Coin,
     previous: &impl Fn(&OutPoint) -> Option<Bytes>,
-) -> Result<Transaction, MultisigBuildError> {
-    let refuse = || MultisigBuildError::NoPrevious { coin: coin.outpoint.clone() };
+) -> Result<Transaction, BuildError> {
+    let refuse = || BuildError::NoPrevious { coin: coin.outpoint.clone() };
     let raw = previous(&coin.outpoint).ok_or_else(refuse)?;
     let parsed = encode::deserialize(raw.as_slice());
     let parsed = parsed.or_else(|_| encode::deserialize(&without_extension(raw.as_slice())));
@@ -163,4 +123,73 @@ fn without_extension(raw: &[u8]) -> Vec<u8> {
         return [version.as_slice(), inner, lock_time].concat();
     }
     raw.to_vec()
+}
+
+impl UnsignedTx {
+    /// The maximum weight after signing.
+    pub fn weight(&self) -> Option<WeightUnits> {
+        let outputs = self.transaction.output.iter();
+        let scripts: Vec<usize> = outputs.map(|paid| paid.script_pubkey.len()).collect();
+        weight_with(self.descriptor.input_weight(), self.transaction.input.len(), &scripts)
+    }
+
+    /// The fee rate of the transaction.
+    pub fn rate(&self) -> Option<SatPerKvb> {
+        rate(self.weight()?, self.fee().ok()?)
+    }
+
+    fn coins(&self) -> Vec<Coin> {
+        let each = self.spends().zip(&self.spent).map(|(outpoint, spent)| {
+            let amount = Amount::new(spent.output.value.to_sat().into());
+            Coin::new(outpoint, amount, spent.path)
+        });
+        each.collect()
+    }
+
+    fn previous(&self, coin: &OutPoint) -> Option<Bytes> {
+        let input = self.spends().position(|spent| spent == *coin)?;
+        let previous = self.spent.get(input)?.previous.as_ref()?;
+        Some(encode::serialize(previous).into())
+    }
+
+    /// Builds a transaction with the same UTXOs and other outputs.
+    fn with_outputs(&self, outputs: Vec<TxOut>, change: AddressPath) -> Result<Self, BuildError> {
+        let previous = |coin: &OutPoint| self.previous(coin);
+        build_with(self.chain, &self.descriptor, &self.coins(), outputs, change, previous)
+    }
+}
+
+/// Replaces a payment by the same one with a higher fee (BIP 125), which the change or the payment
+/// pays for.
+pub fn replace(
+    earlier: &UnsignedTx,
+    owns: Ownership<'_>,
+    change: AddressPath,
+    includes_fee: bool,
+    bid: Bid,
+) -> Result<UnsignedTx, BidError> {
+    earlier.check_paths(owns)?;
+    let change_index = earlier.returns.iter().position(|own| {
+        own.as_ref().is_some_and(|(path, _)| *path == change && path.branch == Branch::Change)
+    });
+    let replaced = Replaced {
+        chain: earlier.chain,
+        fee: sats(earlier.fee()?)?,
+        change: change_index,
+        includes_fee,
+        inputs: earlier.spent.len(),
+        input_weight: earlier.descriptor.input_weight(),
+    };
+    let outputs = replaced.with_higher_fee(earlier.transaction.output.clone(), bid)?;
+    Ok(earlier.with_outputs(outputs, change)?)
+}
+
+/// Returns everything that `earlier` spends to `change`. Only one of the two can confirm.
+pub fn cancel(earlier: &UnsignedTx, change: AddressPath, bid: Bid) -> Result<UnsignedTx, BidError> {
+    let script = earlier.descriptor.scripts_at(change)?.output;
+    let chain = earlier.chain;
+    let coins = earlier.coins();
+    let weight = weight_with(earlier.descriptor.input_weight(), coins.len(), &[script.len()]);
+    let fee = bid.fee(chain, weight.ok_or(BidError::OutOfRange)?)?;
+    Ok(earlier.with_outputs(vec![remainder(chain, &coins, script, fee)?], change)?)
 }

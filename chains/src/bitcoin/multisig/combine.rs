@@ -1,17 +1,18 @@
 //! Combines the signatures of cosigners into a signed transaction, after verifying each.
 
 use super::{
-    super::{DecodeError, Ownership, SECP, message::encode_witness},
+    super::{DecodeError, Ownership, message::encode_witness},
     ReadError, Shape, UnsignedTx,
     reading::deserialize,
+    unsigned::Spent,
 };
 use crate::{SignedTx, SigningPayload};
 use bitcoin::{
-    Psbt, PublicKey, Transaction, TxOut, Witness, XOnlyPublicKey,
+    Psbt, PublicKey, Transaction, TxOut, Witness,
     consensus::encode,
     ecdsa,
     hashes::Hash,
-    secp256k1::{Message, ecdsa::Signature as Ecdsa, schnorr::Signature as Schnorr},
+    secp256k1::{ecdsa::Signature as Ecdsa, schnorr::Signature as Schnorr},
     sighash::{EcdsaSighashType, Prevouts, SighashCache, TapSighashType},
     taproot,
 };
@@ -93,28 +94,22 @@ impl UnsignedTx {
         digests: &[[u8; 32]],
         signature: &[u8; 64],
     ) -> bool {
-        let spent = self.spent.get(input).zip(digests.get(input));
-        spent.is_some_and(|(spent, digest)| {
-            spent.scripts.keys.get(place).is_some_and(|key| {
-                let payload = Payload { digest: *digest, key: key.serialize(), path: spent.path };
-                is_valid(self.descriptor.shape(), &payload, signature)
-            })
-        })
+        let key = self.spent.get(input).and_then(|spent| spent.scripts.keys.get(place));
+        let shape = self.descriptor.shape();
+        key.zip(digests.get(input))
+            .is_some_and(|(key, digest)| shape.verifies(key, digest, signature))
     }
 
     /// Checks that a cosigner's signatures are valid, one for each input.
     pub fn check_partial(&self, partial: &Partial) -> Result<(), CombineError> {
         let place = partial.place;
         let inputs = self.spent.len();
-        let payloads = self.payloads(place);
-        let shape = self.descriptor.shape();
-        let is_complete = payloads.len() == inputs && partial.signatures.len() == inputs;
-        let mut pairs = payloads.iter().zip(&partial.signatures);
-        if is_complete && pairs.all(|(payload, signature)| is_valid(shape, payload, signature)) {
-            Ok(())
-        } else {
-            Err(CombineError::Partial { place, inputs })
-        }
+        let digests = self.digests();
+        let mut signatures = partial.signatures.iter().enumerate();
+        let is_valid = partial.signatures.len() == inputs
+            && signatures
+                .all(|(input, signature)| self.verifies(place, input, &digests, signature));
+        if is_valid { Ok(()) } else { Err(CombineError::Partial { place, inputs }) }
     }
 
     /// Reads the signatures in a PSBT that a cosigner returned, of every cosigner who signed all
@@ -125,15 +120,12 @@ impl UnsignedTx {
         if psbt.unsigned_tx != self.transaction {
             return Err(CombineError::AnotherTransaction);
         }
-        let signatures = self.signatures(&psbt)?;
-        let complete =
-            signatures.into_iter().filter(|(_, by_input)| by_input.len() == self.spent.len());
-        let partials: Vec<_> = complete
-            .map(|(place, by_input)| Partial {
-                place,
-                signatures: by_input.into_values().collect(),
-            })
-            .collect();
+        let mut partials = Vec::new();
+        for (place, by_input) in self.signatures(&psbt)? {
+            if by_input.len() == self.spent.len() {
+                partials.push(Partial { place, signatures: by_input.into_values().collect() });
+            }
+        }
         if partials.is_empty() { Err(CombineError::NoSignatures) } else { Ok(partials) }
     }
 
@@ -149,23 +141,15 @@ impl UnsignedTx {
 
     /// The signed transaction, with the signatures of the first *m* of these cosigners.
     pub fn combine(&self, partials: &[Partial]) -> Result<SignedTx, CombineError> {
-        let signed = self.signed(partials)?;
-        Ok(SignedTx {
-            id: signed.compute_txid().to_string(),
-            raw: encode::serialize(&signed).into(),
-        })
+        Ok(SignedTx::from(&self.signed(partials)?))
     }
 
     /// The signature of the text of [`Self::of_message`], from those of the first *m* of these
     /// cosigners.
     pub fn combine_message(&self, partials: &[Partial]) -> Result<String, CombineError> {
         // There is one input.
-        Ok(self
-            .signed(partials)?
-            .input
-            .iter()
-            .map(|input| encode_witness(&input.witness))
-            .collect())
+        let inputs = self.signed(partials)?.input;
+        Ok(inputs.iter().map(|input| encode_witness(&input.witness)).collect())
     }
 
     fn signed(&self, partials: &[Partial]) -> Result<Transaction, CombineError> {
@@ -213,11 +197,7 @@ impl UnsignedTx {
             }
             own.witness = self.witness(index, &signatures);
         }
-        let reencoded: Bytes = encode::serialize(&signed).into();
-        if reencoded != *raw {
-            return Err(refuse());
-        }
-        Ok(SignedTx { id: signed.compute_txid().to_string(), raw: reencoded })
+        Some(SignedTx::from(&signed)).filter(|signed| signed.raw == *raw).ok_or_else(refuse)
     }
 
     /// The cosigners that signed an input, with their signatures, from its witness. On P2TR the
@@ -267,17 +247,13 @@ impl UnsignedTx {
             // CHECKMULTISIG removes one element too many from the stack, which must be empty (BIP
             // 147).
             witness.push([]);
-            let mut sorted: Vec<_> = scripts
-                .keys
-                .iter()
-                .enumerate()
-                .filter_map(|(place, key)| Some((key.serialize(), signatures.get(&place)?)))
-                .collect();
-            sorted.sort_unstable_by_key(|(key, _)| *key);
-            for (_, signature) in sorted {
-                if let Some(signature) = ecdsa_signature(signature) {
-                    witness.push(signature.serialize());
-                }
+            let key = |place: &usize| {
+                scripts.keys.get(*place).map(bitcoin::secp256k1::PublicKey::serialize)
+            };
+            let mut sorted: Vec<_> = signatures.iter().collect();
+            sorted.sort_unstable_by_key(|(place, _)| key(place));
+            for signature in sorted.into_iter().filter_map(|(_, signed)| ecdsa_signature(signed)) {
+                witness.push(signature.serialize());
             }
             witness.push(&scripts.script);
             return witness;
@@ -318,54 +294,26 @@ impl UnsignedTx {
         let coins: Vec<&TxOut> = self.spent.iter().map(|spent| &spent.output).collect();
         let prevouts = Prevouts::All(&coins);
         let mut cache = SighashCache::new(&self.transaction);
-        let each = self.spent.iter().enumerate().filter_map(|(input, spent)| {
-            Some(match &spent.scripts.leaf {
-                None => cache
-                    .p2wsh_signature_hash(
-                        input,
-                        &spent.scripts.script,
-                        spent.output.value,
-                        EcdsaSighashType::All,
-                    )
-                    .ok()?
-                    .to_byte_array(),
-                Some(leaf) => cache
-                    .taproot_script_spend_signature_hash(
-                        input,
-                        &prevouts,
-                        leaf.hash,
-                        TapSighashType::Default,
-                    )
-                    .ok()?
-                    .to_byte_array(),
-            })
-        });
-        each.collect()
+        let digest = |(input, spent): (usize, &Spent)| {
+            let Some(leaf) = &spent.scripts.leaf else {
+                let script = &spent.scripts.script;
+                let hash = cache.p2wsh_signature_hash(
+                    input,
+                    script,
+                    spent.output.value,
+                    EcdsaSighashType::All,
+                );
+                return hash.ok().map(Hash::to_byte_array);
+            };
+            let kind = TapSighashType::Default;
+            let hash = cache.taproot_script_spend_signature_hash(input, &prevouts, leaf.hash, kind);
+            hash.ok().map(Hash::to_byte_array)
+        };
+        self.spent.iter().enumerate().filter_map(digest).collect()
     }
 }
 
 fn ecdsa_signature(signature: &[u8; 64]) -> Option<ecdsa::Signature> {
     let signature = Ecdsa::from_compact(signature).ok()?;
     Some(ecdsa::Signature { signature, sighash_type: EcdsaSighashType::All })
-}
-
-fn is_valid(shape: Shape, payload: &Payload, signature: &[u8; 64]) -> bool {
-    let message = Message::from_digest(payload.digest);
-    match shape {
-        Shape::P2wsh => {
-            // libsecp256k1 accepts only low s, and nodes relay nothing else (BIP 146).
-            let key = bitcoin::secp256k1::PublicKey::from_slice(&payload.key);
-            let parsed = Ecdsa::from_compact(signature);
-            key.ok().zip(parsed.ok()).is_some_and(|(key, signature)| {
-                SECP.verify_ecdsa(&message, &signature, &key).is_ok()
-            })
-        }
-        Shape::P2tr => {
-            let key = payload.key.get(1..).and_then(|x| XOnlyPublicKey::from_slice(x).ok());
-            let parsed = Schnorr::from_slice(signature).ok();
-            key.zip(parsed).is_some_and(|(key, signature)| {
-                SECP.verify_schnorr(&signature, &message, &key).is_ok()
-            })
-        }
-    }
 }

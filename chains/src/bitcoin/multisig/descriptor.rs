@@ -2,17 +2,27 @@
 //! is needed to watch the wallet, and each wallet has exactly one.
 
 use super::{
-    super::{Chain, Destination},
+    super::{BuildError, Chain, Destination, WeightUnits},
     KeyExpression, KeyExpressionError,
     script::{NUMS, Scripts, scripts},
 };
-use bitcoin::{NetworkKind, bip32::KeySource};
+use crate::{TokenPublic, frost};
+use bitcoin::{NetworkKind, bip32::KeySource, secp256k1::PublicKey};
 use miniscript::{DescriptorPublicKey, descriptor::checksum::desc_checksum};
 use std::{collections::BTreeSet, fmt, ops::RangeInclusive, str::FromStr};
 use strongroom_domain::{Address, AddressPath};
 
 /// How many cosigners a wallet may have.
 const COSIGNERS: RangeInclusive<usize> = 3..=10;
+
+/// Outpoint 36, empty script 1, sequence 4, each byte counting 4 (BIP 141).
+const OUTSIDE_WITNESS: u64 = 4 * 41;
+/// A DER signature with low *s* has at most 71 bytes, the sighash type 1, the length before them 1.
+const ECDSA_SIGNATURE: u64 = 1 + 72;
+/// BIP 340 without a sighash type, and the length before it.
+const SCHNORR_SIGNATURE: u64 = 1 + 64;
+/// The control block of a single leaf (BIP 341): version, internal key, and the length before them.
+const CONTROL_BLOCK: u64 = 1 + 33;
 
 /// The kind of output that a multisig wallet has.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,6 +32,16 @@ pub enum Shape {
     /// `tr(NUMS,multi_a(m,…))`: BIP 340 signatures and a tapscript. `NUMS` ("nothing up my sleeve") is the point that
     /// BIP 341 calls H. Nobody has its private key, so nobody can spend by key path.
     P2tr,
+}
+
+impl Shape {
+    /// Verifies a cosigner's signature of a digest: ECDSA with a low *s* (BIP 146), or BIP 340.
+    pub(crate) fn verifies(self, key: &PublicKey, digest: &[u8; 32], signature: &[u8; 64]) -> bool {
+        match self {
+            Self::P2wsh => TokenPublic::Secp256k1(key.serialize()).verifies(digest, signature),
+            Self::P2tr => frost::verify(&key.x_only_public_key().0, digest, signature).is_ok(),
+        }
+    }
 }
 
 /// A wallet that *m* of *n* cosigners control: from 2 of 3 to 9 of 10. *m* is below *n*, so that
@@ -140,15 +160,34 @@ impl Descriptor {
         Destination::from_script(&self.scripts(path)?.output)?.address(chain).ok()
     }
 
-    /// The maximum weight that an input adds.
-    pub fn input_weight(&self) -> super::super::WeightUnits {
-        super::size::input(self)
+    /// The maximum weight of an input with *m* signatures. An estimate that is too low would make the fee rate too low.
+    #[expect(clippy::arithmetic_side_effects, reason = "there are at most ten cosigners")]
+    pub fn input_weight(&self) -> WeightUnits {
+        let threshold = u64::from(self.threshold);
+        let cosigners = u64::try_from(self.keys.len()).unwrap_or_default();
+        // Each key takes 34 bytes: on P2WSH its length and 33 bytes, on P2TR its length, 32 bytes and an opcode.
+        let keys = 34 * cosigners;
+        let (script, other_items) = match self.shape {
+            // The script also has m, n and the opcode. CHECKMULTISIG takes an extra, empty item.
+            Shape::P2wsh => (keys + 3, threshold * ECDSA_SIGNATURE + 1),
+            // The script also has m and the comparison. Each missing signature is an empty item.
+            Shape::P2tr => {
+                (keys + 2, threshold * SCHNORR_SIGNATURE + (cosigners - threshold) + CONTROL_BLOCK)
+            }
+        };
+        let script_length = if script < 0xfd { 1 } else { 3 };
+        // The number of items in the witness takes one byte.
+        WeightUnits(OUTSIDE_WITNESS + 1 + other_items + script_length + script)
     }
 
     pub(super) fn scripts(&self, path: AddressPath) -> Option<Scripts> {
         let public_key = |key: &KeyExpression| key.at(path).map(|(public_key, _source)| public_key);
         let keys = self.keys.iter().map(public_key).collect::<Option<_>>()?;
         scripts(self.shape, self.threshold, keys)
+    }
+
+    pub(super) fn scripts_at(&self, path: AddressPath) -> Result<Scripts, BuildError> {
+        self.scripts(path).ok_or(BuildError::NoKey { path })
     }
 
     /// The path of the address that these key sources belong to. One known source is enough,
@@ -234,33 +273,19 @@ impl FromStr for Descriptor {
 }
 
 fn parse_key(place: usize, part: &str) -> Result<KeyExpression, DescriptorError> {
-    let parse = |text: &str| text.parse().map_err(|reason| DescriptorError::Key { place, reason });
-    if let Some(extended) = part.strip_suffix("/<0;1>/*") {
-        return match parse(extended)? {
-            KeyExpression::Fixed(_) => {
-                let reason =
-                    format!("key {place} is a plain public key, but derivation steps follow it");
-                Err(DescriptorError::Shape { reason })
-            }
-            extended @ KeyExpression::Extended { .. } => Ok(extended),
-        };
-    }
+    let refuse = |what: &str| Err(DescriptorError::Shape { reason: format!("key {place} {what}") });
     if part.ends_with("/0/*") || part.ends_with("/1/*") {
-        let reason = format!(
-            "key {place} has only one branch: add the descriptor of the other one on the next line"
-        );
-        return Err(DescriptorError::Shape { reason });
+        return refuse("has only one branch: add the descriptor of the other one on the next line");
     }
-    if part.contains('/') {
-        let reason =
-            format!("key {place} is neither a plain public key nor followed by `/<0;1>/*`");
-        return Err(DescriptorError::Shape { reason });
+    let extended = part.strip_suffix("/<0;1>/*");
+    if extended.is_none() && part.contains('/') {
+        return refuse("is neither a plain public key nor followed by `/<0;1>/*`");
     }
-    match parse(part)? {
-        fixed @ KeyExpression::Fixed(_) => Ok(fixed),
-        KeyExpression::Extended { .. } => {
-            let reason = format!("key {place} lacks `/<0;1>/*`");
-            Err(DescriptorError::Shape { reason })
-        }
+    let key = extended.unwrap_or(part).parse::<KeyExpression>();
+    let key = key.map_err(|reason| DescriptorError::Key { place, reason })?;
+    match (key.derives(), extended) {
+        (false, Some(_)) => refuse("is a plain public key, but derivation steps follow it"),
+        (true, None) => refuse("lacks `/<0;1>/*`"),
+        _ => Ok(key),
     }
 }

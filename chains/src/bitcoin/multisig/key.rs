@@ -130,10 +130,7 @@ impl KeyExpression {
                 let xpub = Xpub { network: kind, ..*xpub };
                 let steps: String = origin
                     .into_iter()
-                    .map(|step| match step {
-                        ChildNumber::Normal { index } => format!("/{index}"),
-                        ChildNumber::Hardened { index } => format!("/{index}h"),
-                    })
+                    .flat_map(|step| ["/".to_owned(), format!("{step:#}")])
                     .collect();
                 format!("[{fingerprint}{steps}]{xpub}")
             }
@@ -183,6 +180,13 @@ impl KeyExpression {
             Self::Extended { xpub, .. } => xpub.public_key.serialize(),
         }
     }
+
+    /// The entry in the PSBT's global fields (BIP 174, `PSBT_GLOBAL_XPUB`), which some devices
+    /// need.
+    pub(super) fn global(&self, network: NetworkKind) -> Option<(Xpub, KeySource)> {
+        let Self::Extended { fingerprint, origin, xpub } = self else { return None };
+        Some((Xpub { network, ..*xpub }, (*fingerprint, origin.clone())))
+    }
 }
 
 /// Recognises private keys by their prefix: `xprv`, `tprv` and similar ones, and Litecoin's `Ltpv`. Looks at
@@ -199,10 +203,7 @@ fn decode(key: &str) -> Option<Vec<u8>> {
 
 /// The two derivation steps after an extended key.
 pub(super) fn steps(path: AddressPath) -> Option<[ChildNumber; 2]> {
-    let branch = match path.branch {
-        Branch::Deposit => 0,
-        Branch::Change => 1,
-    };
+    let branch = path.branch.number();
     let index = ChildNumber::from_normal_idx(path.index).ok()?;
     Some([ChildNumber::Normal { index: branch }, index])
 }
@@ -237,11 +238,9 @@ impl FromStr for KeyExpression {
             rest.split_once(']').ok_or_else(|| refuse("the bracket is not closed"))?;
         let (fingerprint, path) =
             source.split_once('/').map_or((source, None), |(f, p)| (f, Some(p)));
-        if fingerprint.len() != 8 || fingerprint.bytes().any(|b| b.is_ascii_uppercase()) {
-            return Err(refuse("a fingerprint is 8 lower-case hex digits"));
-        }
-        let fingerprint =
-            fingerprint.parse().map_err(|_| refuse("a fingerprint is 8 lower-case hex digits"))?;
+        let is_lower = !fingerprint.bytes().any(|byte| byte.is_ascii_uppercase());
+        let fingerprint: Option<Fingerprint> = fingerprint.parse().ok().filter(|_| is_lower);
+        let fingerprint = fingerprint.ok_or(refuse("a fingerprint is 8 lower-case hex digits"))?;
         let origin = match path {
             None => DerivationPath::master(),
             Some("") => return Err(refuse("the origin's path ends with `/`")),
@@ -262,14 +261,5 @@ impl FromStr for KeyExpression {
         }
         let xpub = Xpub { network: NetworkKind::Main, ..xpub };
         Ok(Self::Extended { fingerprint, origin, xpub })
-    }
-}
-
-impl KeyExpression {
-    /// The entry in the PSBT's global fields (BIP 174, `PSBT_GLOBAL_XPUB`), which some devices
-    /// need.
-    pub(super) fn global(&self, network: NetworkKind) -> Option<(Xpub, KeySource)> {
-        let Self::Extended { fingerprint, origin, xpub } = self else { return None };
-        Some((Xpub { network, ..*xpub }, (*fingerprint, origin.clone())))
     }
 }

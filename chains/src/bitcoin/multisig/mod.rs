@@ -10,25 +10,22 @@ mod build;
 mod combine;
 mod descriptor;
 mod key;
-mod outputs;
 mod places;
 mod plan;
 mod reading;
-mod returning;
 mod script;
-mod size;
+
 #[cfg(test)]
 mod tests;
 mod unsigned;
 
-pub use build::{MultisigBuildError, build};
+pub use build::{build, cancel, replace};
 pub use combine::{CombineError, Partial, Payload};
 pub use descriptor::{Descriptor, DescriptorError, Shape};
 pub use key::{KeyExpression, KeyExpressionError};
-pub use outputs::{Output, OutputKind};
 pub(super) use places::of_wallet;
 pub use places::{Places, PlacesError, expression, shape_of};
 pub use plan::Selected;
 pub use reading::{PartlySigned, ReadError};
-pub use returning::{cancel, replace};
-pub use unsigned::UnsignedTx;
+pub(super) use unsigned::MAX_LOGGED_BYTES;
+pub use unsigned::{Output, OutputKind, UnsignedTx};

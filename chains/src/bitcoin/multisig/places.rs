@@ -63,33 +63,21 @@ impl Places {
     ) -> Result<Self, PlacesError> {
         let protocol = plan.protocol;
         let shape = shape_of(protocol).ok_or(PlacesError::Protocol { protocol })?;
-        let signer_keys = plan.participants.iter().map(|signer| {
-            let text = published.get(signer).map(|text| std::str::from_utf8(text.as_slice()));
-            let refuse = |reason: String| PlacesError::Signer { signer: *signer, reason };
-            let text = text.ok_or_else(|| refuse("nothing yet".to_owned()))?;
-            let text = text.map_err(|error| refuse(error.to_string()))?;
-            let key: KeyExpression =
-                text.parse().map_err(|error: KeyExpressionError| refuse(error.to_string()))?;
-            if key.to_string() != text {
-                return Err(refuse("not in its canonical spelling".to_owned()));
-            }
-            Ok((*signer, key))
-        });
-        let signer_keys = signer_keys.collect::<Result<Vec<_>, _>>()?;
-        let cosigner_keys =
-            cosigners.iter().map(|cosigner| Ok((cosigner.name.clone(), expression(cosigner)?)));
-        let cosigner_keys = cosigner_keys.collect::<Result<Vec<_>, PlacesError>>()?;
-        let keys =
-            signer_keys.iter().map(|(_, key)| key).chain(cosigner_keys.iter().map(|(_, key)| key));
-        let descriptor = Descriptor::new(shape, plan.threshold.into(), keys.cloned().collect())?;
+        let mut signer_keys = Vec::new();
+        for signer in &plan.participants {
+            let key = published_key(published.get(signer));
+            signer_keys
+                .push(key.map_err(|reason| PlacesError::Signer { signer: *signer, reason })?);
+        }
+        let cosigner_keys = cosigners.iter().map(expression).collect::<Result<Vec<_>, _>>()?;
+        let keys = [signer_keys.as_slice(), &cosigner_keys].concat();
+        let descriptor = Descriptor::new(shape, plan.threshold.into(), keys)?;
+        // The descriptor has every key, so no place is missing.
         let place = |key: &KeyExpression| descriptor.keys().iter().position(|other| other == key);
-        let signers =
-            signer_keys.iter().filter_map(|(signer, key)| Some((*signer, place(key)?))).collect();
-        let cosigners = cosigner_keys
-            .iter()
-            .filter_map(|(name, key)| Some((name.clone(), place(key)?)))
-            .collect();
-        Ok(Self { descriptor, signers, cosigners })
+        let signers = plan.participants.iter().copied().zip(signer_keys.iter().filter_map(place));
+        let names = cosigners.iter().map(|cosigner| cosigner.name.clone());
+        let cosigners = names.zip(cosigner_keys.iter().filter_map(place)).collect();
+        Ok(Self { signers: signers.collect(), cosigners, descriptor })
     }
 
     /// Builds the descriptor of an existing key again, and compares it with the one in the log.
@@ -110,6 +98,14 @@ impl Places {
     pub fn signer(&self, place: usize) -> Option<SignerId> {
         self.signers.iter().find(|(_, own_place)| **own_place == place).map(|(signer, _)| *signer)
     }
+}
+
+/// Parses the key that a signer published. Refuses another spelling than the canonical one.
+fn published_key(bytes: Option<&Bytes>) -> Result<KeyExpression, String> {
+    let text = str::from_utf8(bytes.ok_or("nothing yet")?.as_slice())
+        .map_err(|error| error.to_string())?;
+    let key = text.parse::<KeyExpression>().map_err(|error| error.to_string())?;
+    if key.to_string() == text { Ok(key) } else { Err("not in its canonical spelling".to_owned()) }
 }
 
 /// Parses a cosigner's key. Refuses another spelling than the canonical one.

@@ -4,10 +4,10 @@
 
 use super::{
     super::{
-        CHANGE, Chain, Plan, Quote,
+        BuildError, CHANGE, Chain, Plan, Quote,
         plan::{select_utxos, spends},
     },
-    Descriptor, MultisigBuildError, Places, UnsignedTx, build,
+    Descriptor, Places, UnsignedTx, build,
 };
 use crate::{Payer, PlanError, Planned};
 use std::collections::BTreeMap;
@@ -49,16 +49,15 @@ impl Selected {
         request: &TransferRequest,
         previous: &BTreeMap<OutPoint, Bytes>,
     ) -> Result<(Planned, Spends), PlanError> {
-        let chain = Chain::of(request.intent.network()).map_err(PlanError::impossible)?;
+        let chain = Chain::of(request.intent.network())?;
         let previous = |outpoint: &OutPoint| previous.get(outpoint).cloned();
         let built = build(chain, &self.descriptor, &request.intent, &self.plan, CHANGE, previous);
-        let unsigned = built.map_err(|error| match error {
+        let unsigned = built.map_err(|error| {
             // The node returned a wrong transaction.
-            MultisigBuildError::NoPrevious { .. } => PlanError::not_yet(error),
-            MultisigBuildError::Build(_)
-            | MultisigBuildError::NoAddress { .. }
-            | MultisigBuildError::TooLarge { .. }
-            | MultisigBuildError::Malformed(_) => PlanError::impossible(error),
+            if let BuildError::NoPrevious { .. } = error {
+                return PlanError::not_yet(error);
+            }
+            PlanError::impossible(error)
         })?;
         let planned = Planned { unsigned: unsigned.to_bytes(), fee: self.plan.fee };
         Ok((planned, spends(self.plan)))

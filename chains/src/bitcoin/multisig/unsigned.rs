@@ -2,24 +2,23 @@
 //! [`UnsignedTx`] belong to its descriptor.
 
 use super::{
-    super::{Chain, DecodeError, outpoint, psbt::check_form},
+    super::{Chain, DecodeError, Destination, Ownership, decode, outpoint, psbt::check_form},
     Descriptor, PartlySigned, ReadError, Shape,
     script::Scripts,
 };
 use bitcoin::{
-    Psbt, PublicKey, Transaction, TxOut,
-    bip32::KeySource,
-    psbt::{Input, Output, PsbtSighashType, raw::ProprietaryKey},
+    Psbt, Transaction, TxOut,
+    psbt::{self, Input, raw::ProprietaryKey},
     sighash::{EcdsaSighashType, TapSighashType},
     taproot::{LeafVersion, TapTree, TaprootBuilder},
 };
-use strongroom_domain::{AddressPath, Bytes, wallet::OutPoint};
+use strongroom_domain::{Address, AddressPath, Amount, Bytes, wallet::OutPoint};
 
 /// More than a transaction of ours with the signatures of all cosigners.
 pub(super) const MAX_BYTES: usize = 4_000_000;
 
 /// The limit for a transaction in the log, which writes bytes as hex in an entry of at most 1 MiB.
-pub(super) const MAX_LOGGED_BYTES: usize = 515_000;
+pub(crate) const MAX_LOGGED_BYTES: usize = 515_000;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsignedTx {
@@ -109,81 +108,66 @@ impl UnsignedTx {
 
     /// The PSBT with everything that devices need to find their keys and recognise change.
     pub(super) fn psbt(&self) -> Psbt {
-        let without_fields = |_: &_| Input::default();
-        let mut psbt = Psbt {
+        let keys = self.descriptor.keys().iter();
+        Psbt {
             unsigned_tx: self.transaction.clone(),
             version: 0,
-            xpub: self
-                .descriptor
-                .keys()
-                .iter()
-                .filter_map(|key| key.global(self.chain.key_kind))
-                .collect(),
+            xpub: keys.filter_map(|key| key.global(self.chain.key_kind)).collect(),
             proprietary: [(descriptor_field(), self.descriptor.to_string().into_bytes())].into(),
             unknown: [].into(),
-            inputs: self.transaction.input.iter().map(without_fields).collect(),
-            outputs: self.transaction.output.iter().map(|_| Output::default()).collect(),
-        };
-        for (fields, spent) in psbt.inputs.iter_mut().zip(&self.spent) {
-            self.fill_input(fields, spent);
+            inputs: self.spent.iter().map(|spent| self.input_fields(spent)).collect(),
+            outputs: self.returns.iter().map(|own| self.output_fields(own.as_ref())).collect(),
         }
-        for (fields, own) in psbt.outputs.iter_mut().zip(&self.returns) {
-            let Some((path, scripts)) = own else { continue };
-            let sources = self.sources(*path, scripts);
-            let Some(leaf) = &scripts.leaf else {
-                fields.witness_script = Some(scripts.script.clone());
-                fields.bip32_derivation =
-                    sources.map(|(key, source)| (key.inner, source)).collect();
-                continue;
-            };
-            fields.tap_internal_key = Some(leaf.internal);
-            let tree = TaprootBuilder::new().add_leaf(0, scripts.script.clone()).ok();
-            fields.tap_tree = tree.and_then(|tree| TapTree::try_from(tree).ok());
-            fields.tap_key_origins = sources
-                .map(|(key, source)| (key.inner.x_only_public_key().0, (vec![leaf.hash], source)))
-                .collect();
-        }
-        psbt
     }
 
-    fn fill_input(&self, fields: &mut Input, spent: &Spent) {
-        fields.witness_utxo = Some(spent.output.clone());
-        fields.non_witness_utxo.clone_from(&spent.previous);
-        let sources = self.sources(spent.path, &spent.scripts);
-        let Some(leaf) = &spent.scripts.leaf else {
-            fields.sighash_type = Some(EcdsaSighashType::All.into());
-            fields.witness_script = Some(spent.scripts.script.clone());
-            fields.bip32_derivation = sources.map(|(key, source)| (key.inner, source)).collect();
-            return;
+    /// The fields that show an address of the wallet: its script, and its keys with their origins and paths, by which a
+    /// device finds its own.
+    fn address_fields(&self, path: AddressPath, scripts: &Scripts) -> psbt::Output {
+        let keys = self.descriptor.keys().iter().filter_map(|key| key.at(path));
+        let mut fields = psbt::Output::default();
+        let Some(leaf) = &scripts.leaf else {
+            fields.witness_script = Some(scripts.script.clone());
+            fields.bip32_derivation = keys.collect();
+            return fields;
         };
-        fields.sighash_type = Some(PsbtSighashType::from(TapSighashType::Default));
         fields.tap_internal_key = Some(leaf.internal);
-        fields.tap_merkle_root = Some(leaf.hash.into());
-        let script = (spent.scripts.script.clone(), LeafVersion::TapScript);
-        fields.tap_scripts = [(leaf.control.clone(), script)].into();
-        fields.tap_key_origins = sources
-            .map(|(key, source)| (key.inner.x_only_public_key().0, (vec![leaf.hash], source)))
-            .collect();
+        let tree = TaprootBuilder::new().add_leaf(0, scripts.script.clone()).ok();
+        fields.tap_tree = tree.and_then(|tree| TapTree::try_from(tree).ok());
+        let origins =
+            keys.map(|(key, source)| (key.x_only_public_key().0, (vec![leaf.hash], source)));
+        fields.tap_key_origins = origins.collect();
+        fields
     }
 
-    /// The keys of an address, each with its origin and path, by which a device finds its own.
-    fn sources<'a>(
-        &'a self,
-        path: AddressPath,
-        scripts: &'a Scripts,
-    ) -> impl Iterator<Item = (PublicKey, KeySource)> + 'a {
-        let keys = self.descriptor.keys().iter();
-        let sources = keys.filter_map(move |key| key.at(path).map(|(_public_key, source)| source));
-        scripts.keys.iter().map(|key| PublicKey::new(*key)).zip(sources)
+    fn output_fields(&self, own: Option<&(AddressPath, Scripts)>) -> psbt::Output {
+        own.map(|(path, scripts)| self.address_fields(*path, scripts)).unwrap_or_default()
+    }
+
+    fn input_fields(&self, spent: &Spent) -> Input {
+        let address = self.address_fields(spent.path, &spent.scripts);
+        let mut fields = Input {
+            witness_utxo: Some(spent.output.clone()),
+            non_witness_utxo: spent.previous.clone(),
+            sighash_type: Some(EcdsaSighashType::All.into()),
+            witness_script: address.witness_script,
+            bip32_derivation: address.bip32_derivation,
+            tap_internal_key: address.tap_internal_key,
+            tap_key_origins: address.tap_key_origins,
+            ..Input::default()
+        };
+        if let Some(leaf) = &spent.scripts.leaf {
+            fields.sighash_type = Some(TapSighashType::Default.into());
+            fields.tap_merkle_root = Some(leaf.hash.into());
+            let script = (spent.scripts.script.clone(), LeafVersion::TapScript);
+            fields.tap_scripts = [(leaf.control.clone(), script)].into();
+        }
+        fields
     }
 
     /// Whether signatures commit only to their own input's amount (segwit version 0), so that
     /// signers need the previous transactions.
     pub(super) fn needs_previous(shape: Shape) -> bool {
-        match shape {
-            Shape::P2wsh => true,
-            Shape::P2tr => false,
-        }
+        shape == Shape::P2wsh
     }
 }
 
@@ -191,4 +175,52 @@ impl UnsignedTx {
 /// type").
 pub(super) fn descriptor_field() -> ProprietaryKey {
     ProprietaryKey { prefix: b"strongroom".to_vec(), subtype: 0, key: Vec::new() }
+}
+
+/// An output as people read it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Output {
+    pub address: Address,
+    pub amount: Amount,
+    pub kind: OutputKind,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OutputKind {
+    /// Pays somebody. Every output counts as a payment unless it is proven to return to the wallet.
+    Payment,
+    /// Returns to the wallet. The address was derived again from the descriptor.
+    Own(AddressPath),
+}
+
+impl UnsignedTx {
+    /// All outputs in the transaction's order. Fails if one has no address on this network.
+    pub fn outputs(&self) -> Result<Vec<Output>, DecodeError> {
+        let each = self.transaction.output.iter().zip(&self.returns).enumerate();
+        let each = each.map(|(output, (paid, own))| {
+            let address = Destination::from_script(&paid.script_pubkey)
+                .and_then(|destination| destination.address(self.chain).ok())
+                .ok_or(DecodeError::UnknownScript { output })?;
+            let amount = Amount::new(paid.value.to_sat().into());
+            let kind = own.as_ref().map_or(OutputKind::Payment, |(path, _)| OutputKind::Own(*path));
+            Ok(Output { address, amount, kind })
+        });
+        each.collect()
+    }
+
+    /// The inputs' sum less the outputs' sum.
+    pub fn fee(&self) -> Result<Amount, DecodeError> {
+        decode::fee(self.coins_spent(), &self.transaction)
+    }
+
+    /// Checks that the log has each spent address with the path in the descriptor.
+    pub(super) fn check_paths(&self, owns: Ownership<'_>) -> Result<(), DecodeError> {
+        for (input, spent) in self.spent.iter().enumerate() {
+            let address = self.descriptor.address(self.chain, spent.path);
+            if address.and_then(|address| owns(&address)) != Some(spent.path) {
+                return Err(DecodeError::ForeignInput { input });
+            }
+        }
+        Ok(())
+    }
 }

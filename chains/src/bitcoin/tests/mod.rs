@@ -118,7 +118,6 @@ pub(crate) fn request<'a>(
         rate: SatPerKvb(2_000),
         coins,
         keep: &[],
-        replaced_fee: None,
     }
 }
 

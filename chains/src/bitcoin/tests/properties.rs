@@ -93,14 +93,12 @@ proptest! {
         amount in 1u64..3_000_000,
         rate in 0u64..100_000,
         cap in 0u64..200_000,
-        replaced in proptest::option::of(0u64..50_000),
     ) {
         let (keep, free) = coins.split_at(kept.min(coins.len()));
         let mut wanted = request(chain, to, amount, free);
         wanted.keep = keep;
         wanted.rate = SatPerKvb(rate);
         wanted.fee_cap = sats(cap);
-        wanted.replaced_fee = replaced.map(sats);
         let Ok(plan) = select(&wanted) else { return Ok(()) };
         let sum = plan.inputs.iter().fold(0, |sum, coin| sum + coin.amount.units());
         let change = plan.change.unwrap_or(Amount::ZERO);
@@ -116,9 +114,6 @@ proptest! {
         }
         let size = weight(plan.inputs.len(), &scripts).unwrap();
         prop_assert!(plan.fee >= sats(fee(size, SatPerKvb(rate)).unwrap()));
-        if let Some(replaced) = replaced {
-            prop_assert!(plan.fee >= sats(replaced + fee(size, chain.relay_rate).unwrap()));
-        }
     }
 
     #[test]

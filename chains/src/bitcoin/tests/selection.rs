@@ -26,17 +26,6 @@ fn weights_are_those_of_known_transactions() {
 }
 
 #[test]
-fn a_set_that_pays_exactly_needs_no_change() {
-    let coins = [coin(1, 500_000), coin(2, 30_400), coin(3, 20_000), coin(4, 90_000)];
-    let plan = select(&request(bitcoin(), TO, 50_000, &coins)).unwrap();
-    assert_eq!(plan.change, None);
-    let mut amounts: Vec<u128> = plan.inputs.iter().map(|c| c.amount.units()).collect();
-    amounts.sort_unstable();
-    assert_eq!(amounts, [20_000, 30_400]);
-    assert_eq!(plan.fee, sats(400));
-}
-
-#[test]
 fn the_largest_utxos_pay_and_the_rest_returns_as_change() {
     let coins = [coin(1, 70_000), coin(2, 500_000), coin(3, 90_000)];
     let plan = select(&request(bitcoin(), TO, 300_000, &coins)).unwrap();
@@ -208,24 +197,4 @@ fn a_payment_has_no_more_inputs_than_its_signers_can_sign() {
     let request_for = |amount| Request { most_inputs: 3, ..request(bitcoin(), TO, amount, &coins) };
     assert_eq!(select(&request_for(25_000)).unwrap().inputs.len(), 3);
     assert_eq!(select(&request_for(35_000)), Err(SelectionError::TooLarge));
-}
-
-/// BIP 125: the replacement's fee is higher by at least the relay rate for its own size.
-#[test]
-fn a_replacement_spends_the_same_utxos_and_pays_more() {
-    let wallet = TestWallet::on(Network::BITCOIN);
-    let coins = [coin(1, 100_400), coin(2, 500_000)];
-    let first = select(&request(wallet.chain, TO, 100_000, &coins[..1])).unwrap();
-    let mut wanted = request(wallet.chain, TO, 100_000, &coins);
-    wanted.keep = &first.inputs;
-    wanted.replaced_fee = Some(first.fee);
-    let second = select(&wanted).unwrap();
-    assert_eq!(second.inputs.len(), 2);
-    // The first fee of 400, plus 200 virtual bytes at the relay rate of 1 satoshi.
-    assert_eq!(second.fee, sats(600));
-    let first = wallet.build(TO, 100_000, &first);
-    let second = wallet.build(TO, 100_000, &second);
-    assert!(exclude(&first, &second));
-    let other = select(&request(wallet.chain, TO, 100_000, &coins[1..])).unwrap();
-    assert!(!exclude(&first, &wallet.build(TO, 100_000, &other)));
 }

@@ -170,7 +170,7 @@ impl Institution {
     pub(super) async fn lose_signer(&self, reason: String) -> Result<Outcome, CommandError> {
         let signer = self.signers[0].0;
         self.run(self.reach_signer()).await;
-        self.bus.execute(Request::new(Command::LoseSigner { signer, reason }, Actor::Saga)).await
+        self.bus.execute(Request::new(Command::LoseSigner { signer, reason }, Actor::Worker)).await
     }
 
     async fn deposit(&self, units: u128) {

@@ -23,8 +23,8 @@ const AMOUNT: u128 = 100;
 
 async fn race(log: Arc<dyn AppendLog>) {
     let units = Amount::new(DAILY_LIMIT);
-    let most = VelocityLimit::Amount { asset: NETWORK.native_asset(), units };
-    let a_day = rule("a-day", Velocity { window_s: 86_400, per: LimitPer::All, most });
+    let max = VelocityLimit::Amount { asset: NETWORK.native_asset(), units };
+    let a_day = rule("a-day", Velocity { window_s: 86_400, per: LimitPer::All, max });
     let institution = Arc::new(Institution::with(log, FUNDS, vec![a_day]).await);
     let racing = (0..8).map(|_| {
         let institution = Arc::clone(&institution);

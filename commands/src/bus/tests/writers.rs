@@ -87,7 +87,7 @@ async fn an_overloaded_bus_refuses_only_new_commands() {
 /// Executes a command as another writer, which the bus doesn't know of.
 async fn execute_behind(institution: &Institution, command: Command) {
     let other = institution.reopened().await;
-    other.execute(Request::new(command, Actor::Saga)).await.unwrap();
+    other.execute(Request::new(command, Actor::Worker)).await.unwrap();
 }
 
 async fn reach_signer_behind(institution: &Institution) {

@@ -2,6 +2,7 @@
 
 use super::*;
 use std::collections::BTreeMap;
+use strongroom_domain::key::Protocol;
 use strongroom_domain::{
     Bytes, KeyId, ProposalId, Refusal,
     key::{ActiveKey, Ceremony, CeremonyPlan, Confirmed, KeyRequest, Proof},
@@ -101,7 +102,7 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
     for reply in [
         Reply::Corrupt { reason: "a wrong proof".to_owned(), culprit: Some(B) },
         Reply::Confirmed { confirmed: confirmed(B) },
-        Reply::Spoke { message: Bytes::default(), private_messages: Vec::new() },
+        Reply::Stepped { message: Bytes::default(), private_messages: Vec::new() },
     ] {
         assert!(matches!(stop_after_reply(A, reply), Stop::Fail { .. }));
     }
@@ -109,7 +110,8 @@ fn the_server_waits_only_for_refusals_that_end_by_themselves() {
 
 #[test]
 fn only_letters_with_a_true_sender_reach_their_receivers() {
-    let private_message = |sender, receiver| Sealed { sender, receiver, sealed: Bytes(vec![1]) };
+    let private_message =
+        |sender, receiver| PrivateMessage { sender, receiver, ciphertext: Bytes(vec![1]) };
     let given = BTreeMap::from([
         (A, vec![private_message(A, B), private_message(B, A)]),
         (B, vec![private_message(B, A)]),

@@ -1,17 +1,12 @@
 //! The connection to a signer, whose side the tests play themselves.
 
 use super::*;
-use std::time::Duration;
 use strongroom_domain::{Refusal, Rule};
 use tokio::io::{DuplexStream, duplex};
 
-fn limits() -> Limits {
-    Limits { answer: Duration::from_mins(1), silence: Duration::from_secs(10), ..Limits::default() }
-}
-
 fn pair() -> (Link, DuplexStream) {
     let (ours, theirs) = duplex(1 << 20);
-    (Link::open(ours, limits()), theirs)
+    (Link::open(ours), theirs)
 }
 
 /// Reads `count` requests as the peer, and returns their ids.
@@ -97,7 +92,7 @@ async fn a_frame_too_long_ends_the_connection() {
 #[tokio::test(start_paused = true)]
 async fn a_silent_signer_is_disconnected_only_if_it_owes_an_answer() {
     let (link, mut peer) = pair();
-    tokio::time::sleep(limits().silence * 20).await;
+    tokio::time::sleep(SILENCE_TIMEOUT * 20).await;
     let (told, ()) = tokio::join!(link.ask(&Order::Status), async {
         requests(&mut peer, 1).await;
         answer(&mut peer, 1, &refused("here")).await;

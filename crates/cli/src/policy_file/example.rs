@@ -2,14 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use anyhow::{Context as _, Result};
 use serde::Deserialize;
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, TransferId,
     WalletId,
     clearance::Check,
     policy::{
-        AllowlistDates, CENTS, Case, Facts, Groups, Label, Policy, PolicyDecision, QuantityError,
-        Quorums, Requirement, Span, parse_amount, places,
+        AllowlistDates, CENTS, Case, Facts, Groups, Label, Policy, PolicyDecision, Quorums,
+        Requirement, Span, parse_amount, places,
     },
     price::{Prices, Quote},
     usage::{Requested, Usage},
@@ -17,10 +18,12 @@ use strongroom_domain::{
 };
 use uuid::Uuid;
 
+use super::{require_schema, within};
+
 /// `policy.examples.toml`.
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "kebab-case", deny_unknown_fields)]
-pub struct Examples {
+pub(crate) struct Examples {
     schema: u32,
     /// How many people are in each group.
     #[serde(default)]
@@ -82,60 +85,47 @@ enum Expected {
     Refused,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum ExamplesError {
-    #[error("the examples can't be read: {0}")]
-    Toml(#[from] toml::de::Error),
-    #[error("the examples have schema {0}: write `schema = 1`")]
-    Schema(u32),
-    #[error("the example `{name}` is wrong: {reason}")]
-    Example { name: String, reason: String },
-}
-
 #[derive(Debug)]
-pub struct ExampleResult {
-    pub name: String,
+pub(crate) struct ExampleResult {
+    pub(crate) name: String,
     /// How the policy's decision differs from what was expected. Empty: it doesn't.
-    pub differs: Vec<String>,
+    pub(crate) differs: Vec<String>,
     /// What each rule says.
-    pub verdicts: Vec<String>,
+    pub(crate) verdicts: Vec<String>,
 }
 
 /// Monday, 2026-11-23T12:00:00Z.
 const DEFAULT_TIME_US: u64 = 1_795_435_200_000_000;
 
 impl Examples {
-    pub fn read(text: &str) -> Result<Self, ExamplesError> {
-        let file: Self = toml::from_str(text)?;
-        if file.schema != super::SCHEMA {
-            return Err(ExamplesError::Schema(file.schema));
-        }
+    pub(crate) fn read(text: &str) -> Result<Self> {
+        let file: Self = within("the file with examples", toml::from_str(text))?;
+        require_schema(file.schema)?;
         Ok(file)
     }
 
-    pub fn run(&self, policy: &Policy) -> Result<Vec<ExampleResult>, ExamplesError> {
-        let groups = self.people();
-        self.entries.iter().map(|example| example.run(policy, &groups)).collect()
-    }
-
-    /// Invents people for the groups. Nobody is in two of them.
-    fn people(&self) -> Groups {
-        let mut next = 1_u128;
-        let mut group = |size: u8| {
-            let person = |_| {
-                next = next.saturating_add(1);
-                PersonId(Uuid::from_u128(next))
-            };
-            (0..size).map(person).collect()
+    pub(crate) fn run(&self, policy: &Policy) -> Result<Vec<ExampleResult>> {
+        let groups = invent_groups(self.groups.clone());
+        let run = |example: &Example| {
+            within(format!("the example `{}`", example.name), example.run(policy, &groups))
         };
-        self.groups.iter().map(|(name, size)| (name.clone(), group(*size))).collect()
+        self.entries.iter().map(run).collect()
     }
 }
 
+/// Invents people, so that each group has the given size. Nobody is in two of them.
+pub(crate) fn invent_groups(sizes: impl IntoIterator<Item = (Label, u8)>) -> Groups {
+    let mut people = (1..).map(|number| PersonId(Uuid::from_u128(number)));
+    let group = |(name, size): (Label, u8)| (name, people.by_ref().take(size.into()).collect());
+    sizes.into_iter().map(group).collect()
+}
+
 impl Example {
-    fn run(&self, policy: &Policy, groups: &Groups) -> Result<ExampleResult, ExamplesError> {
-        let decision = self.decide(policy, groups).map_err(|reason| self.wrong(&reason))?;
-        let expected = self.expected_quorums(groups).map_err(|reason| self.wrong(&reason))?;
+    fn run(&self, policy: &Policy, groups: &Groups) -> Result<ExampleResult> {
+        let decision = self.decide(policy, groups)?;
+        let needs = self.needs.iter().map(|text| text.parse());
+        let needs: Vec<Requirement> = needs.collect::<Result<_, _>>()?;
+        let expected = Quorums::resolve(&needs, groups);
         let verdicts = decision.verdicts.iter().map(|verdict| {
             let word = if verdict.passed { "passed" } else { "refused" };
             format!("{} ({}) {word}: {}", verdict.rule, verdict.kind, verdict.reason)
@@ -147,79 +137,57 @@ impl Example {
         })
     }
 
-    fn wrong(&self, reason: &impl ToString) -> ExamplesError {
-        ExamplesError::Example { name: self.name.clone(), reason: reason.to_string() }
-    }
-
     fn differences(
         &self,
         policy: &Policy,
         decision: &PolicyDecision,
         expected: &Quorums,
     ) -> Vec<String> {
-        let mut differs = Vec::new();
-        let refusing: BTreeSet<Label> = decision
-            .verdicts
-            .iter()
-            .filter(|verdict| !verdict.passed)
-            .map(|verdict| verdict.rule.clone())
-            .collect();
-        let names = |rules: &BTreeSet<Label>| {
-            rules.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-        };
-        match (self.expect, refusing.is_empty()) {
+        let refusals = decision.verdicts.iter().filter(|verdict| !verdict.passed);
+        let refusing: BTreeSet<_> = refusals.map(|verdict| &verdict.rule).collect();
+        let actual = listed(&refusing);
+        // Some refusals follow from others. For example, if no tier fits, nobody can approve, which is refused, too.
+        let is_own =
+            |id: &&Label| self.by.contains(*id) || policy.rules.iter().any(|rule| rule.id == **id);
+        let has_expected_refusals = refusing.iter().copied().filter(is_own).eq(&self.by);
+        let difference = match (self.expect, refusing.is_empty()) {
+            (Expected::Allowed, true) => return self.other_conditions(decision, expected),
+            (Expected::Refused, false) if has_expected_refusals => return Vec::new(),
             (Expected::Allowed, false) => {
-                differs
-                    .push(format!("expected to be allowed, but refused by {}", names(&refusing)));
+                format!("expected to be allowed, but refused by {actual}")
             }
-            (Expected::Refused, true) => {
-                differs.push("expected to be refused, but allowed".to_owned());
+            (Expected::Refused, true) => "expected to be refused, but allowed".to_owned(),
+            (Expected::Refused, false) => {
+                format!("expected to be refused by {}, but refused by {actual}", listed(&self.by))
             }
-            (Expected::Refused, false) if self.own_refusals(policy, &refusing) != self.by => {
-                let actual = names(&refusing);
-                let wanted = names(&self.by);
-                differs
-                    .push(format!("expected to be refused by {wanted}, but refused by {actual}"));
-            }
-            (Expected::Refused, false) => {}
-            (Expected::Allowed, true) => {
-                if decision.quorums != *expected {
-                    let actual = decision.quorums.approvals();
-                    let wanted = self.needs.join(", ");
-                    differs.push(format!(
-                        "expected to need {wanted}, but the policy needs {actual} approvals from other groups or in other numbers"
-                    ));
-                }
-                let delay = self.delay.map_or(0, |span| span.0);
-                if decision.delay_s != delay {
-                    let actual = Span(decision.delay_s);
-                    let wanted = Span(delay);
-                    differs.push(format!("expected a time lock of {wanted}, but got {actual}"));
-                }
-                if !decision.checks.keys().eq(&self.checks) {
-                    let actual = listed(decision.checks.keys());
-                    let wanted = listed(&self.checks);
-                    differs.push(format!("expected the checks [{wanted}], but got [{actual}]"));
-                }
-            }
+        };
+        vec![difference]
+    }
+
+    /// Compares the approvals, time lock and checks of an allowed transfer with the expected ones.
+    fn other_conditions(&self, decision: &PolicyDecision, expected: &Quorums) -> Vec<String> {
+        let mut differs = Vec::new();
+        if decision.quorums != *expected {
+            differs.push(format!(
+                "expected to need {}, but the policy needs {} approvals from other groups or in other numbers",
+                self.needs.join(", "),
+                decision.quorums.approvals()
+            ));
+        }
+        let delay = self.delay.unwrap_or(Span(0));
+        if decision.delay_s != delay.0 {
+            let actual = Span(decision.delay_s);
+            differs.push(format!("expected a time lock of {delay}, but got {actual}"));
+        }
+        if !decision.checks.keys().eq(&self.checks) {
+            let actual = listed(decision.checks.keys());
+            let wanted = listed(&self.checks);
+            differs.push(format!("expected the checks [{wanted}], but got [{actual}]"));
         }
         differs
     }
 
-    /// Leaves out refusals that follow from others. For example, if no tier fits, nobody can approve,
-    /// which is refused, too.
-    fn own_refusals(&self, policy: &Policy, refusing: &BTreeSet<Label>) -> BTreeSet<Label> {
-        let written = |id: &Label| policy.rules.iter().any(|rule| rule.id == *id);
-        refusing.iter().filter(|id| written(id) || self.by.contains(*id)).cloned().collect()
-    }
-
-    fn expected_quorums(&self, groups: &Groups) -> Result<Quorums, QuantityError> {
-        let needs: Vec<Requirement> =
-            self.needs.iter().map(|text| text.parse()).collect::<Result<_, _>>()?;
-        Ok(Quorums::resolve(&needs, groups))
-    }
-
-    fn decide(&self, policy: &Policy, groups: &Groups) -> Result<PolicyDecision, ExampleMistake> {
+    fn decide(&self, policy: &Policy, groups: &Groups) -> Result<PolicyDecision> {
         let at = self.at.unwrap_or(Timestamp::from_micros(DEFAULT_TIME_US));
         let ago = |span: Span| {
             let micros = span.0.saturating_mul(1_000_000);
@@ -265,7 +233,7 @@ impl Example {
         self.client.unwrap_or(ClientId(Uuid::nil()))
     }
 
-    fn intent(&self, policy: &Policy) -> Result<Intent, ExampleMistake> {
+    fn intent(&self, policy: &Policy) -> Result<Intent> {
         let network = self.network.unwrap_or(self.asset.network());
         let labelled = policy
             .destinations
@@ -273,8 +241,9 @@ impl Example {
             .find(|listed| listed.network == network && listed.label.to_string() == self.to);
         let destination: Address = match labelled {
             Some(listed) => listed.address.clone(),
-            None => strongroom_chains::parse_address(network, &self.to)
-                .map_err(|_| ExampleMistake::Destination(self.to.clone()))?,
+            None => strongroom_chains::parse_address(network, &self.to).with_context(|| {
+                format!("`{}` is not a label or an address on {network}", self.to)
+            })?,
         };
         let cap = self.fee_cap.as_deref().unwrap_or("0");
         Ok(Intent {
@@ -294,16 +263,15 @@ impl Example {
         })
     }
 
-    fn prices(
-        &self,
-        policy: &Policy,
-        ago: &impl Fn(Span) -> Timestamp,
-    ) -> Result<Prices, ExampleMistake> {
+    fn prices(&self, policy: &Policy, ago: &impl Fn(Span) -> Timestamp) -> Result<Prices> {
         let Some(price) = &self.price else { return Ok(Prices::default()) };
-        let source = policy.prices.as_ref().ok_or(ExampleMistake::NoPrices)?;
+        let source = policy
+            .prices
+            .as_ref()
+            .context("remove the price, because the policy has no price source")?;
         let quote = Quote {
             asset: self.asset,
-            reference: source.reference.clone(),
+            currency: source.currency.clone(),
             minor_units: parse_amount(price, CENTS)?,
             at: ago(self.price_age.unwrap_or(Span(0))),
         };
@@ -315,7 +283,7 @@ impl Example {
         intent: &Intent,
         ago: &impl Fn(Span) -> Timestamp,
         decimals: u8,
-    ) -> Result<Usage, ExampleMistake> {
+    ) -> Result<Usage> {
         let mut earlier = Vec::with_capacity(self.before.len());
         for (number, before) in (1_u128..).zip(&self.before) {
             let amount = parse_amount(&before.amount, decimals)?;
@@ -342,32 +310,16 @@ impl Example {
     }
 
     /// Earlier transfers have the example's price.
-    fn value_at_price(
-        &self,
-        amount: Amount,
-        decimals: u8,
-    ) -> Result<Option<Amount>, ExampleMistake> {
+    fn value_at_price(&self, amount: Amount, decimals: u8) -> Result<Option<Amount>> {
         let Some(price) = &self.price else { return Ok(None) };
         let whole = 10_u128.checked_pow(u32::from(decimals));
         let price = parse_amount(price, CENTS)?.units();
         let value = amount.units().checked_mul(price).zip(whole);
         let value = value.map(|(value, whole)| Amount::new(value.div_ceil(whole)));
-        value.map(Some).ok_or(ExampleMistake::TooMuch)
+        value.map(Some).context("an earlier transfer is too large")
     }
 }
 
-fn listed<'a>(checks: impl IntoIterator<Item = &'a Check>) -> String {
-    checks.into_iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
-}
-
-#[derive(Debug, thiserror::Error)]
-enum ExampleMistake {
-    #[error(transparent)]
-    Quantity(#[from] QuantityError),
-    #[error("`{0}` is neither a label in the policy nor an address on the asset's network")]
-    Destination(String),
-    #[error("remove the price, because the policy has no price source")]
-    NoPrices,
-    #[error("an earlier transfer is too large")]
-    TooMuch,
+fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
 }

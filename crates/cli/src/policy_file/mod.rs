@@ -4,18 +4,20 @@
 mod example;
 mod well_known;
 
-pub use example::{ExampleResult, Examples, ExamplesError};
-pub use well_known::{WELL_KNOWN, imitations};
+pub(crate) use example::{Examples, invent_groups};
+pub(crate) use well_known::{WELL_KNOWN, imitations};
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
 
+use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    AccountId, Amount, Asset, Bytes, Network, Refusal, Token, TokenId, Tokens,
+    AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
     policy::{
         ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
-        PriceSource, QuantityError, RuleText, RuleTextError, ScreeningOutcome, Span, TravelRules,
-        Upkeep, Visits, format_amount, parse_amount,
+        PriceSource, RuleText, ScreeningOutcome, Span, TravelRules, Upkeep, Visits, format_amount,
+        parse_amount,
     },
 };
 
@@ -58,7 +60,7 @@ struct TokenText {
     id: TokenId,
     decimals: u8,
     /// In whole units of the token.
-    least_sweep: String,
+    min_sweep: String,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     closed: bool,
 }
@@ -78,7 +80,7 @@ struct UpkeepText {
 struct PricesText {
     /// The price source's public key (Ed25519), in hex.
     key: Bytes,
-    reference: Label,
+    currency: Label,
     max_age: Span,
 }
 
@@ -183,74 +185,48 @@ struct DestinationText {
     address: String,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub enum PolicyFileError {
-    #[error("the policy file can't be read: {0}")]
-    Toml(#[from] toml::de::Error),
-    #[error("the policy file has schema {0}: write `schema = {SCHEMA}`")]
-    Schema(u32),
-    #[error("the destination {label} is wrong: {reason}")]
-    Destination { label: Label, reason: strongroom_chains::AddressError },
-    #[error("the cancellation fee on {network} is wrong: {reason}")]
-    CancellationFee { network: Network, reason: QuantityError },
-    #[error("the upkeep of {network} is wrong: {reason}")]
-    Upkeep { network: Network, reason: QuantityError },
-    #[error("the token {asset} is wrong: {reason}")]
-    Token { asset: Box<Asset>, reason: strongroom_chains::AddressError },
-    #[error("`least-sweep` of the token {asset} is wrong: {reason}")]
-    LeastSweep { asset: Box<Asset>, reason: QuantityError },
-    #[error("`bookings` is wrong: {0}")]
-    Bookings(QuantityError),
-    #[error(transparent)]
-    Rule(#[from] RuleTextError),
-    #[error(transparent)]
-    Refused(#[from] Refusal),
-    /// A bug.
-    #[error("the policy can't be written: {0}")]
-    Write(#[from] toml::ser::Error),
+/// Says which part of the file an error is about.
+fn within<T>(part: impl Display, result: Result<T, impl Display>) -> Result<T> {
+    result.map_err(|reason| anyhow!("{part} is wrong: {reason}"))
+}
+
+fn require_schema(schema: u32) -> Result<()> {
+    ensure!(schema == SCHEMA, "the file has schema {schema}: write `schema = {SCHEMA}`");
+    Ok(())
 }
 
 /// `version` is the policy's version in the log.
-pub fn read(text: &str, version: u32) -> Result<Policy, PolicyFileError> {
-    let file: PolicyText = toml::from_str(text)?;
-    if file.schema != SCHEMA {
-        return Err(PolicyFileError::Schema(file.schema));
-    }
-    let destination = |text: DestinationText| {
-        let address = strongroom_chains::parse_listed_address(text.network, &text.address);
-        let label = text.label.clone();
-        let address = address.map_err(|reason| PolicyFileError::Destination { label, reason })?;
-        Ok(Destination { network: text.network, address, label: text.label })
+pub(crate) fn read(text: &str, version: u32) -> Result<Policy> {
+    let file: PolicyText = within("the policy file", toml::from_str(text))?;
+    require_schema(file.schema)?;
+    let destination = |DestinationText { label, network, address }| {
+        let address = strongroom_chains::parse_listed_address(network, &address);
+        let address = within(format!("the destination {label}"), address)?;
+        Ok(Destination { network, address, label })
     };
     let cancellation_fee = |(network, text): (Network, String)| {
         let most = parse_amount(&text, network.decimals());
-        most.map(|most| (network, most))
-            .map_err(|reason| PolicyFileError::CancellationFee { network, reason })
+        Ok((network, within(format!("the cancellation fee on {network}"), most)?))
     };
     let cancellation_fees = file.cancellation_fees.into_iter().map(cancellation_fee);
-    let upkeep = file
-        .upkeep
-        .into_iter()
-        .map(|(network, text)| upkeep(network, text).map(|upkeep| (network, upkeep)));
-    let destinations = file.destinations.into_iter().map(destination);
-    let tokens =
-        file.tokens.into_iter().map(|(asset, text)| token(asset, text).map(|token| (asset, token)));
-    let tokens = Tokens(tokens.collect::<Result<_, PolicyFileError>>()?);
-    let bookings = file.bookings.iter().map(|text| text.parse().map_err(PolicyFileError::Bookings));
+    let upkeep =
+        file.upkeep.into_iter().map(|(network, text)| Ok((network, upkeep(network, text)?)));
+    let tokens = file.tokens.into_iter().map(|(asset, text)| Ok((asset, token(asset, text)?)));
+    let bookings = file.bookings.iter().map(|text| within("`bookings`", text.parse()));
     let mut policy = Policy {
         version,
-        destinations: destinations.collect::<Result<_, PolicyFileError>>()?,
+        destinations: file.destinations.into_iter().map(destination).collect::<Result<_>>()?,
         rules: Vec::new(),
-        bookings: bookings.collect::<Result<_, _>>()?,
+        bookings: bookings.collect::<Result<_>>()?,
         confirmations: file.confirmations,
         settled_after: file.settled_after,
-        cancellation_fees: cancellation_fees.collect::<Result<_, PolicyFileError>>()?,
-        tokens,
-        upkeep: upkeep.collect::<Result<_, PolicyFileError>>()?,
+        cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
+        tokens: Tokens(tokens.collect::<Result<_>>()?),
+        upkeep: upkeep.collect::<Result<_>>()?,
         proposal_lifetime_s: file.proposals_stay_open.0,
         prices: file.prices.map(|text| PriceSource {
             key: text.key,
-            reference: text.reference,
+            currency: text.currency,
             max_age_s: text.max_age.0,
         }),
         reserves_every_s: file.prove_reserves_every.map(|every| every.0),
@@ -267,28 +243,25 @@ pub fn read(text: &str, version: u32) -> Result<Policy, PolicyFileError> {
     Ok(policy)
 }
 
-fn upkeep(network: Network, text: UpkeepText) -> Result<Upkeep, PolicyFileError> {
-    let units = |text: &str| {
-        let units = parse_amount(text, network.decimals());
-        units.map_err(|reason| PolicyFileError::Upkeep { network, reason })
-    };
+fn upkeep(network: Network, text: UpkeepText) -> Result<Upkeep> {
+    let units =
+        |text| within(format!("the upkeep of {network}"), parse_amount(text, network.decimals()));
     let cap = units(&text.cap)?;
     let per_day = units(&text.per_day)?;
     Ok(Upkeep { account: text.account, cap, per_day, node: text.node })
 }
 
-fn token(asset: Asset, text: TokenText) -> Result<Token, PolicyFileError> {
-    let TokenText { id, decimals, least_sweep, closed } = text;
+fn token(asset: Asset, text: TokenText) -> Result<Token> {
+    let TokenText { id, decimals, min_sweep, closed } = text;
     let id = strongroom_chains::parse_token(asset.network(), &id);
-    let id = id.map_err(|reason| PolicyFileError::Token { asset: Box::new(asset), reason })?;
-    let least_sweep = parse_amount(&least_sweep, decimals);
-    let least_sweep = least_sweep
-        .map_err(|reason| PolicyFileError::LeastSweep { asset: Box::new(asset), reason })?;
-    Ok(Token { id, decimals, least_sweep, closed })
+    let id = within(format!("the token {asset}"), id)?;
+    let min_sweep = parse_amount(&min_sweep, decimals);
+    let min_sweep = within(format!("`min-sweep` of the token {asset}"), min_sweep)?;
+    Ok(Token { id, decimals, min_sweep, closed })
 }
 
 /// [`read`] returns the same policy.
-pub fn write(policy: &Policy) -> Result<String, PolicyFileError> {
+pub(crate) fn write(policy: &Policy) -> Result<String> {
     let destination = |destination: &Destination| DestinationText {
         label: destination.label.clone(),
         network: destination.network,
@@ -302,9 +275,9 @@ pub fn write(policy: &Policy) -> Result<String, PolicyFileError> {
         (*network, UpkeepText { account: upkeep.account, cap, per_day, node: upkeep.node.clone() })
     };
     let token = |(asset, token): (&Asset, &Token)| {
-        let least_sweep = format_amount(token.least_sweep, token.decimals);
+        let min_sweep = format_amount(token.min_sweep, token.decimals);
         let Token { id, decimals, closed, .. } = token.clone();
-        (*asset, TokenText { id, decimals, least_sweep, closed })
+        (*asset, TokenText { id, decimals, min_sweep, closed })
     };
     let text = PolicyText {
         schema: SCHEMA,
@@ -318,7 +291,7 @@ pub fn write(policy: &Policy) -> Result<String, PolicyFileError> {
         upkeep: policy.upkeep.iter().map(upkeep).collect(),
         prices: policy.prices.as_ref().map(|source| PricesText {
             key: source.key.clone(),
-            reference: source.reference.clone(),
+            currency: source.currency.clone(),
             max_age: Span(source.max_age_s),
         }),
         visits: policy.visits.map(|visits| VisitsText {

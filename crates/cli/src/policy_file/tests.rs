@@ -6,7 +6,7 @@ use strongroom_domain::policy::{
     Day, Demand, Hours, Kind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
 };
 
-use super::{Examples, PolicyFileError, read, write};
+use super::{Examples, read, write};
 
 /// A policy with rules of 14 kinds. [`PAGE`] has the others, too.
 const FULL: &str = include_str!("tests/full.toml");
@@ -45,7 +45,7 @@ fn an_officer_writes_rules_of_many_kinds() {
         demand,
         Demand::Velocity(Velocity {
             window_s: 3_600,
-            most: VelocityLimit::Count { transfers: 20 },
+            max: VelocityLimit::Count { transfers: 20 },
             ..
         })
     )));
@@ -65,7 +65,7 @@ fn a_policy_that_is_written_is_read_back_the_same() {
 
 #[test]
 fn a_policy_in_euros_has_no_values_in_dollars() {
-    let mixed = FULL.replace("reference = \"usd\"", "reference = \"eur\"");
+    let mixed = FULL.replace("currency = \"usd\"", "currency = \"eur\"");
     let error = read(&mixed, 1).unwrap_err().to_string();
     assert!(error.contains("`50000.00 usd` is not in eur"), "{error}");
     let in_euros = mixed.replace("50000.00 usd", "50000.00 eur");
@@ -78,7 +78,7 @@ fn the_allowlist_can_have_everybody_under_a_limit() {
     let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
                   [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
                   [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
-                  velocity = { window = \"24h\", per = \"wallet\", most = \"0.5 bitcoin/btc\" }\n";
+                  velocity = { window = \"24h\", per = \"wallet\", max = \"0.5 bitcoin/btc\" }\n";
     let read_back = write(&read(policy, 1).unwrap()).unwrap();
     assert!(read_back.contains("address = \"any\""), "{read_back}");
     assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_ok());
@@ -119,9 +119,9 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
         ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),
         ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
-        ("id = \"a\"\nfee-cap = { most = \"10.00 usd\" }", "not an amount of an asset"),
+        ("id = \"a\"\nfee-cap = { max = \"10.00 usd\" }", "not an amount of an asset"),
         (
-            "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", most = \"0.000000001 litecoin/ltc\" }",
+            "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", max = \"0.000000001 litecoin/ltc\" }",
             "at most 8 decimal places",
         ),
         (
@@ -133,11 +133,11 @@ fn errors_say_what_is_wrong_and_what_would_be_right() {
         assert!(error.contains(hint), "{rule}: {error}");
     }
     let other = FULL.replace("schema = 1", "schema = 9");
-    assert!(matches!(read(&other, 1), Err(PolicyFileError::Schema(9))));
+    assert!(read(&other, 1).unwrap_err().to_string().contains("has schema 9"));
     let address = FULL.replace("rltc1q", "rltc1z");
-    assert!(matches!(read(&address, 1), Err(PolicyFileError::Destination { .. })));
+    assert!(read(&address, 1).unwrap_err().to_string().starts_with("the destination"));
     let contract = FULL.replace("F642f64180aa3", "F642f64180aA3");
-    assert!(matches!(read(&contract, 1), Err(PolicyFileError::Token { .. })), "a typing error");
+    assert!(read(&contract, 1).unwrap_err().to_string().starts_with("the token"), "a typing error");
 }
 
 #[test]

@@ -2,16 +2,17 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::Result;
 use serde::Deserialize;
 use strongroom_domain::{
     Asset,
     policy::{Finding, Policy},
 };
 
-use super::{PolicyFileError, TokenText, token};
+use super::{TokenText, token};
 
 /// As a policy file has them, each below the page where its issuer names the contract.
-pub const WELL_KNOWN: &str = include_str!("well_known.toml");
+pub(crate) const WELL_KNOWN: &str = include_str!("well_known.toml");
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,7 +22,7 @@ struct File {
 
 /// Finds tokens of a policy that have the name of a well-known one and another contract, or its contract and other
 /// decimals. With those, people would approve another amount than they read.
-pub fn imitations(policy: &Policy) -> Result<Vec<Finding>, PolicyFileError> {
+pub(crate) fn imitations(policy: &Policy) -> Result<Vec<Finding>> {
     let file: File = toml::from_str(WELL_KNOWN)?;
     let mut findings = Vec::new();
     for (name, text) in file.tokens {

@@ -105,8 +105,8 @@ fn with_amounts_of(network: Network, rules: &str) -> String {
     rules
         .replace("up-to = \"20\"", &format!("up-to = \"{}\"", scale.saturating_mul(20)))
         .replace("up-to = \"1\"", &format!("up-to = \"{scale}\""))
-        .replace("most = \"25 ", &format!("most = \"{} ", scale.saturating_mul(25)))
-        .replace("most = \"0.001 ", &format!("most = \"{fee_cap} "))
+        .replace("max = \"25 ", &format!("max = \"{} ", scale.saturating_mul(25)))
+        .replace("max = \"0.001 ", &format!("max = \"{fee_cap} "))
 }
 
 fn confirmations(network: Network) -> u64 {

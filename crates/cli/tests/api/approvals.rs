@@ -58,7 +58,7 @@ async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
     assert_eq!(answers[0]["approver"], "00000000-0000-4000-8000-000000000001");
     // If the response was lost, a repetition says that the answer is recorded.
     let again = approve.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
-    assert!(again.contains("rule approver-spoke"), "{again}");
+    assert!(again.contains("rule already-answered"), "{again}");
     server.stop().await;
 }
 
@@ -81,7 +81,7 @@ async fn the_maker_an_outsider_and_a_wrong_signature_do_not_count() {
     turned.is_problem(422, "refused/approval-signature");
     assert_eq!(server.post(&house.token("bob"), &path, "b", &bobs).await.status, 200);
     let twice = server.post(&house.token("bob"), &path, "c", &bobs).await;
-    twice.is_problem(422, "refused/approver-spoke");
+    twice.is_problem(422, "refused/already-answered");
     server.stop().await;
 }
 

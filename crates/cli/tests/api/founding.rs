@@ -15,6 +15,7 @@ async fn the_log_begins_with_what_founding_printed() {
     let charter = server.get(&house.token("eve"), "/charter").await;
     assert_eq!(charter.text("genesis"), house.genesis);
     assert_eq!(charter.body["charter"]["name"], "test-house");
+    assert_eq!(charter.body["edition"], strongroom_domain::charter::NEWEST_EDITION);
     assert_eq!(charter.body["charter"]["people"].as_array().unwrap().len(), 6);
     // The names of people aren't in the log.
     assert!(!charter.body.to_string().contains("\"ada\""));

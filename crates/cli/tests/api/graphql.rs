@@ -1,11 +1,12 @@
 //! GraphQL: the same reads and refusals as REST, limits, and events as they happen. Ian asks for payments, Bob approves
 //! them, and Eve is an auditor, who only reads.
 
-use crate::house::{House, payment};
+use crate::house::{House, Running, payment, person};
 use futures::{SinkExt as _, StreamExt as _};
 use serde_json::{Value, json};
+use tokio::net::TcpStream;
 use tokio_tungstenite::{
-    connect_async,
+    MaybeTlsStream, WebSocketStream, connect_async,
     tungstenite::{Message, client::IntoClientRequest as _},
 };
 
@@ -113,38 +114,77 @@ async fn queries_that_are_too_deep_or_too_wide_are_refused() {
     server.stop().await;
 }
 
+type Socket = WebSocketStream<MaybeTlsStream<TcpStream>>;
+
+async fn connect(server: &Running) -> Socket {
+    let url = format!("{}/graphql", server.url.replace("http", "ws"));
+    let mut request = url.into_client_request().unwrap();
+    let protocol = "graphql-transport-ws".parse().unwrap();
+    request.headers_mut().insert("sec-websocket-protocol", protocol);
+    connect_async(request).await.unwrap().0
+}
+
+async fn send(socket: &mut Socket, message: Value) {
+    socket.send(Message::text(message.to_string())).await.unwrap();
+}
+
+async fn next(socket: &mut Socket) -> Value {
+    let message = socket.next().await.unwrap().unwrap();
+    serde_json::from_str(message.to_text().unwrap()).unwrap()
+}
+
+/// Subscribes to the log, and reads its newest entry.
+async fn subscribe(server: &Running, token: &str) -> Socket {
+    let mut socket = connect(server).await;
+    send(&mut socket, json!({ "type": "connection_init", "payload": { "token": token } })).await;
+    assert_eq!(next(&mut socket).await["type"], "connection_ack");
+    let head = server.get(token, "/log/head").await.body["position"].as_u64().unwrap();
+    let after = head - 1;
+    let query = format!("subscription {{ events(after: {after}) {{ position payload }} }}");
+    send(&mut socket, json!({ "id": "1", "type": "subscribe", "payload": { "query": query } }))
+        .await;
+    let first = next(&mut socket).await;
+    assert_eq!(first["payload"]["data"]["events"]["position"], head, "{first}");
+    socket
+}
+
+#[tokio::test]
+async fn a_subscription_ends_when_its_caller_loses_the_role() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let mut socket = subscribe(&server, &ian).await;
+    // Ian stays in the charter, so his token is still valid. But it doesn't have his new role.
+    let rights = json!({ "person": person("ian"), "roles": ["auditor"], "groups": [] });
+    let body = json!({ "subject": { "people": { "change-rights": rights } } });
+    let proposal = server.post(&ian, "/proposals", "p", &body).await.text("proposal");
+    let mut changed_at = 0;
+    for name in ["bob", "cyd"] {
+        let signed = server.signed(&house, name, &proposal).await;
+        let path = format!("/approvals/{proposal}");
+        let answered = server.post(&house.token(name), &path, "a", &signed).await;
+        changed_at = answered.body["position"].as_u64().unwrap();
+    }
+    let mut message = next(&mut socket).await;
+    while let Some(position) = message["payload"]["data"]["events"]["position"].as_u64() {
+        assert!(position < changed_at, "{message}");
+        message = next(&mut socket).await;
+    }
+    assert!(message.to_string().contains("read-events"), "{message}");
+    drop(socket);
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn durable_events_are_pushed_to_callers_with_a_token() {
     let house = House::new();
     let server = house.serve().await;
     let ian = house.token("ian");
-    let url = format!("{}/graphql", server.url.replace("http", "ws"));
-    let connect = async || {
-        let mut request = url.as_str().into_client_request().unwrap();
-        let protocol = "graphql-transport-ws".parse().unwrap();
-        request.headers_mut().insert("sec-websocket-protocol", protocol);
-        connect_async(request).await.unwrap().0
-    };
-    let text = |value: Value| Message::text(value.to_string());
-    let mut stranger = connect().await;
-    stranger.send(text(json!({ "type": "connection_init" }))).await.unwrap();
+    let mut stranger = connect(&server).await;
+    send(&mut stranger, json!({ "type": "connection_init" })).await;
     let refused = stranger.next().await.unwrap().unwrap();
     assert!(!refused.to_string().contains("connection_ack"), "{refused}");
-    let mut socket = connect().await;
-    let init = json!({ "type": "connection_init", "payload": { "token": ian } });
-    socket.send(text(init)).await.unwrap();
-    let next = async |socket: &mut tokio_tungstenite::WebSocketStream<_>| -> Value {
-        let message = socket.next().await.unwrap().unwrap();
-        serde_json::from_str(message.to_text().unwrap()).unwrap()
-    };
-    assert_eq!(next(&mut socket).await["type"], "connection_ack");
-    let head = server.get(&ian, "/log/head").await.body["position"].as_u64().unwrap();
-    let after = head - 1;
-    let query = format!("subscription {{ events(after: {after}) {{ position payload }} }}");
-    let subscribe = json!({ "id": "1", "type": "subscribe", "payload": { "query": query } });
-    socket.send(text(subscribe)).await.unwrap();
-    let first = next(&mut socket).await;
-    assert_eq!(first["payload"]["data"]["events"]["position"], head, "{first}");
+    let mut socket = subscribe(&server, &ian).await;
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     server.post(&ian, "/accounts", "k", &body).await;
     let second = next(&mut socket).await;

@@ -17,7 +17,7 @@ use tokio::{
 #[tokio::test]
 async fn a_body_over_the_limit_is_refused() {
     let house = House::new();
-    let server = house.serve_with("[limits]\nbody_bytes = 1000\n").await;
+    let server = house.serve_with("[limits]\nmax_body_bytes = 1000\n").await;
     let bearer = format!("Bearer {}", house.token("ian"));
     let headers = [("authorization", bearer.as_str()), ("idempotency-key", "k")];
     let long = " ".repeat(1001);
@@ -66,13 +66,13 @@ async fn a_token_or_address_with_too_many_requests_must_wait() {
         }
         last = server.get(&ian, "/me").await;
     }
-    last.is_problem(429, "too-many");
+    last.is_problem(429, "too-many-requests");
     assert_eq!(last.retry_after.as_deref(), Some("1"));
     // Other callers aren't affected.
     assert_eq!(server.get(&eve, "/me").await.status, 200);
     server.get("wrong", "/me").await.is_problem(401, "unauthenticated");
     server.get("wrong", "/me").await.is_problem(401, "unauthenticated");
-    server.get("wrong", "/me").await.is_problem(429, "too-many");
+    server.get("wrong", "/me").await.is_problem(429, "too-many-requests");
     server.stop().await;
 }
 
@@ -178,7 +178,7 @@ async fn one_callers_long_polls_delay_nobody_else() {
     let mut polls: FuturesUnordered<_> = (0..8).map(|_| server.get(&eve, &path)).collect();
     // She can have a quarter of the places. So two requests wait, and the others are refused.
     for _ in 0..6 {
-        polls.next().await.unwrap().is_problem(429, "too-many");
+        polls.next().await.unwrap().is_problem(429, "too-many-requests");
     }
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     assert_eq!(server.post(&ian, "/accounts", "k", &body).await.status, 201);
@@ -210,7 +210,7 @@ async fn connect_from(address: &str, server: &Running, sent: &str) -> TcpStream 
 #[tokio::test]
 async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
     let house = House::new();
-    let server = house.serve_with("[limits]\nheader_seconds = 1\n").await;
+    let server = house.serve_with("[limits]\nheader_timeout_s = 1\n").await;
     let answered = "GET /healthz HTTP/1.1\r\nHost: x\r\n\r\n";
     let half_line = "GET /healthz HT";
     let half_headers = "GET /healthz HTTP/1.1\r\nHost: x\r\nX-Slow: ";
@@ -229,7 +229,7 @@ async fn a_connection_that_sends_half_a_request_or_nothing_is_closed() {
 #[tokio::test]
 async fn a_caller_waits_if_all_connections_are_taken() {
     let house = House::new();
-    let server = house.serve_with("[limits]\nconnections = 2\nheader_seconds = 60\n").await;
+    let server = house.serve_with("[limits]\nconnections = 2\nheader_timeout_s = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
     let second = connect_from("127.0.0.3", &server, "GET /healthz HT").await;
     let mut third = connect(&server, WHOLE).await;
@@ -247,7 +247,7 @@ async fn a_caller_waits_if_all_connections_are_taken() {
 #[tokio::test]
 async fn one_address_cannot_take_all_connections() {
     let house = House::new();
-    let server = house.serve_with("[limits]\nconnections = 4\nheader_seconds = 60\n").await;
+    let server = house.serve_with("[limits]\nconnections = 4\nheader_timeout_s = 60\n").await;
     let first = connect_from("127.0.0.2", &server, "GET /healthz HT").await;
     let mut answer = String::new();
     let more = connect_from("127.0.0.2", &server, WHOLE).await.read_to_string(&mut answer).await;

@@ -59,7 +59,7 @@ fn house_with_observer() -> House {
 }
 
 pub(crate) async fn execute(bus: &Bus, command: Command) {
-    bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+    bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
 }
 
 async fn demand_observer(bus: &Bus) {

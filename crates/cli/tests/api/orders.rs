@@ -36,7 +36,7 @@ fn booking_house() -> House {
         policy.version += 1;
         policy.bookings = vec!["2 of board".parse().unwrap()];
         let proposal = approve(bus, Subject::PolicyChange(policy)).await;
-        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Saga)).await.unwrap();
+        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
     });
     house
 }
@@ -82,7 +82,7 @@ async fn without_an_estimate_the_fee_cap_is_the_policys() {
     let ian = house.token("ian");
     let policy = server.get(&ian, "/policy").await.body;
     let mut rules = policy["policy"]["rules"].as_array().unwrap().iter();
-    let allowed = rules.find_map(|rule| rule.pointer("/demand/fee-cap/most")).unwrap();
+    let allowed = rules.find_map(|rule| rule.pointer("/demand/fee-cap/max")).unwrap();
     let mut body = payout(&house);
     body["fee_cap"] = Value::Null;
     let preview = server.post(&ian, "/transactions/preview", "-", &body).await;

@@ -3,10 +3,11 @@
 use std::{path::Path, time::Instant};
 
 use serde_json::{Value, json};
-use strongroom_domain::charter::Role;
+use strongroom_commands::Request;
+use strongroom_domain::{Actor, Command, Network, charter::Role, proposal::Subject};
 use strongroom_projections::TRANSFERS;
 
-use crate::house::{House, PEOPLE, payment, say};
+use crate::house::{House, PEOPLE, approve, payment, say};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
@@ -292,10 +293,31 @@ async fn an_officer_proposes_what_the_compliance_server_links_to() {
     let read = async |path: &str| server.raw(path, Some(&officer)).await.text();
     let record = "07".repeat(32);
     let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
-    let page = read(&format!("/compliance/standings/new?{about}")).await;
+    let page = read(&format!("/compliance/client-statuses/new?{about}")).await;
     let request = proposal(&page, "set-client-status");
-    let refused = server.post(&officer, "/proposals", "standing", &request).await;
+    let refused = server.post(&officer, "/proposals", "status", &request).await;
     // The policy has no classes of clients.
-    refused.is_problem(422, "refused/client-standing");
+    refused.is_problem(422, "refused/client-status");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
+    let house = House::new();
+    house.with_bus(async |bus| {
+        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+        policy.version += 1;
+        policy.confirmations.insert(Network::SOLANA_DEVNET, 32);
+        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
+    });
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let read = async |path: &str| server.raw(path, Some(&ian)).await.text();
+    let choices = read("/wallets/new").await;
+    assert_eq!(choices.matches("(preview)").count(), 1, "{choices}");
+    let warning = Network::SOLANA_DEVNET.preview_warning().unwrap();
+    assert!(read("/wallets/new?network=solana-devnet").await.contains(&warning));
+    assert!(!read("/wallets/new?network=litecoin-regtest").await.contains("is a preview"));
     server.stop().await;
 }

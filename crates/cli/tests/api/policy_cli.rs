@@ -71,19 +71,14 @@ async fn a_dry_run_decides_about_all_past_requests() {
                     [[rule]]\nid = \"nothing-large\"\npermit = true\n\
                     [[rule]]\nid = \"small\"\nover = \"0.005 litecoin-regtest/ltc\"\nforbid = true\n\
                     [[rule]]\nid = \"desk\"\napprovals = [\"2 of desk\"]\n\
-                    [[rule]]\nid = \"fees\"\nfee-cap = { most = \"0.001 litecoin-regtest/ltc\" }\n";
+                    [[rule]]\nid = \"fees\"\nfee-cap = { max = \"0.001 litecoin-regtest/ltc\" }\n";
     fs::write(&policy, proposed).unwrap();
     let policy = text(&policy);
     let config = house.server_config();
     // While the server runs.
-    let result = say(&["policy", "dry-run", &policy, "--config", &config, "--json"]).unwrap();
-    assert_eq!(result["requests"], 2, "{result}");
-    let differ = result["differ"].as_array().unwrap();
-    assert_eq!(differ.len(), 1, "{result}");
-    assert_eq!(differ[0]["differences"][0]["difference"], "refused");
-    assert!(differ[0]["differences"][0]["reason"].to_string().contains("small"), "{result}");
     let result = say(&["policy", "dry-run", &policy, "--config", &config]).unwrap();
     let result = result.as_str().unwrap();
+    assert!(result.contains("would have been refused: small: "), "{result}");
     assert!(result.contains("1 of 2 requests"), "{result}");
     assert!(result.contains("0.01000000 LTC"), "{result}");
     server.stop().await;

@@ -25,7 +25,7 @@ async fn errors_about_malformed_requests_say_what_would_be_right() {
     let headers = [headers[0], ("idempotency-key", "k"), ("content-type", "text/plain")];
     for path in ["/api/v1/accounts", "/graphql"] {
         let text = server.send("POST", path, &headers, "{}").await;
-        text.is_problem(415, "media-type");
+        text.is_problem(415, "unsupported-media-type");
     }
     server.get(&ian, "/accounts/7").await.is_problem(400, "malformed");
     server.get(&ian, "/accounts?limit=501").await.is_problem(400, "malformed");
@@ -45,7 +45,7 @@ async fn missing_data_and_wrong_methods_have_different_errors() {
         server.get(&eve, &path).await.is_problem(404, "not-found");
     }
     server.send("GET", "/nowhere", &[], "").await.is_problem(404, "not-found");
-    server.send("DELETE", "/api/v1/accounts", &[], "").await.is_problem(405, "method");
+    server.send("DELETE", "/api/v1/accounts", &[], "").await.is_problem(405, "method-not-allowed");
     server.stop().await;
 }
 

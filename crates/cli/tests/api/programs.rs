@@ -150,7 +150,7 @@ impl ProxiedHouse {
                 person: person("ian"),
             };
             for command in [Command::EnactPolicy { proposal }, open] {
-                bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+                bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
             }
         });
         let server = house.serve().await;

@@ -16,9 +16,9 @@ use crate::house::{House, Running, Witnesses, payment};
 /// The log's public keys, which its witnesses know.
 fn log_of(house: &House, origin: &str) -> LogVerifier {
     let identity = DataDirectory::open(&house.path("data")).unwrap().identity().unwrap();
-    let bytes = |text: &str| hex::decode(text).unwrap();
     let name = KeyName::new(origin).unwrap();
-    LogVerifier::new(&name, &bytes(&identity.log_key), &bytes(&identity.log_key_ml_dsa_44)).unwrap()
+    LogVerifier::new(&name, identity.log_key.as_slice(), identity.log_key_ml_dsa_44.as_slice())
+        .unwrap()
 }
 
 /// The origin, from the draft that was founded.

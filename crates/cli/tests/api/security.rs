@@ -3,6 +3,17 @@
 use crate::house::{Browser, House, Running, TestClock};
 use serde_json::{Value, json};
 
+#[tokio::test(flavor = "multi_thread")]
+async fn the_server_refuses_an_edition_that_it_does_not_know() {
+    let house = House::new();
+    let server = house.serve().await;
+    let edition = strongroom_domain::charter::NEWEST_EDITION + 1;
+    let body = json!({ "subject": { "people": { "change-edition": { "edition": edition } } } });
+    let response = server.post(&house.token("ian"), "/proposals", "p", &body).await;
+    assert_eq!(response.body["rule"], "edition", "{response:?}");
+    server.stop().await;
+}
+
 #[tokio::test]
 async fn the_first_line_says_whether_withdrawals_work() {
     let house = House::new();

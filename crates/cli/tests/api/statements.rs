@@ -38,7 +38,7 @@ fn house_after_a_booking() -> House {
             person: person("ian"),
         };
         for command in [Command::EnactPolicy { proposal }, open] {
-            bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+            bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
         }
         let booking = Booking {
             reference: REFERENCE.to_owned().try_into().unwrap(),

@@ -58,7 +58,10 @@ async fn a_webhook_message_says_only_what_happened_and_to_what() {
         }
         tokio::task::yield_now().await;
     };
-    assert_eq!((message["message"].as_str(), message["last"].as_str()), (Some(id), Some("200")));
+    assert_eq!(
+        (message["message"].as_str(), message["last_result"].as_str()),
+        (Some(id), Some("200"))
+    );
     let webhooks = server.get(&eve, "/webhooks").await;
     assert_eq!(webhooks.body[0]["webhook"], "erp");
     assert_eq!(webhooks.body[0]["origin"], url.trim_end_matches("/hook"));

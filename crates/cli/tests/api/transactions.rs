@@ -98,7 +98,7 @@ async fn a_forbidden_transfer_is_recorded_with_every_verdict() {
     let listed = server.get(&eve, "/transactions?state=refused").await;
     assert_eq!(listed.body["items"][0]["transaction"], id);
     assert_eq!(server.raw("/metrics", Some(&eve)).await.status, 404, "only `monitor` has them");
-    let counted = "strongroom_commands_not_done_total{why=\"destination-allowlist\"} 1";
+    let counted = "strongroom_commands_not_done_total{reason=\"destination-allowlist\"} 1";
     assert!(server.metrics().await.contains(counted));
     let failures = server.get(&eve, "/failures").await;
     let counted = json!({ "rule": "destination-allowlist", "count": 1 });

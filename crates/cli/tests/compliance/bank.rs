@@ -25,14 +25,11 @@ use serde_json::{Value, json};
 use strongroom_chains::check_ownership;
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
-    Custody, NameIndex, PersonalDataJob, Settings,
+    Custody, Desk, NameIndex, PersonalDataJob, Settings, UpkeepProgress,
     journal::Noted,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
-    travel::{
-        Desk, Holder, Ids, Institution, Payee, Post, Task, TravelRule, TravelRuleParts,
-        TravelRuleService,
-    },
+    travel::{Holder, Institution, Payee, Post, Task, TravelRuleService},
 };
 use strongroom_domain::{
     Address, Amount, Bytes, ClientId, Command, DepositId, Digest, Event, PersonId, Position,
@@ -81,9 +78,8 @@ pub(crate) struct Bank {
     /// Its TLS certificate (PEM).
     pub(crate) certificate: PathBuf,
     pub(crate) store: Arc<Store>,
-    ids: Ids,
     pub(crate) custody: Custody,
-    pub(crate) job: TravelRule,
+    pub(crate) job: TravelRuleService,
     /// What gets lost while the job works.
     pub(crate) losses: Losses,
     pub(crate) folder: TempDir,
@@ -94,7 +90,7 @@ pub(crate) fn label(text: &str) -> Label {
     text.to_owned().try_into().unwrap()
 }
 
-fn now() -> Timestamp {
+pub(crate) fn now() -> Timestamp {
     SystemTime::now().into()
 }
 
@@ -115,9 +111,9 @@ async fn found(world: &mut World) {
         world.credit(side, n).await.unwrap();
     }
     keep_time(world);
-    let standing = world.state.charter.in_force().unwrap();
-    let compliance = standing.governance.policy.clone();
-    let governance = Governance { compliance, ..standing.governance.clone() };
+    let charter = world.state.charter.in_force().unwrap();
+    let compliance = charter.governance.policy.clone();
+    let governance = Governance { compliance, ..charter.governance.clone() };
     let machine = Machine {
         id: SERVER,
         key: Bytes(key().verifying_key().to_bytes().to_vec()),
@@ -212,7 +208,7 @@ async fn record_subject(State(house): State<House>, Json(body): Json<Value>) -> 
 async fn admit_client(State(house): State<House>, Json(body): Json<Value>) -> Json<Value> {
     let status_set = ClientStatusSet {
         client: serde_json::from_value(body["client"].clone()).unwrap(),
-        standing: serde_json::from_value(body["standing"].clone()).unwrap(),
+        status: serde_json::from_value(body["status"].clone()).unwrap(),
         record: None,
         author: Author::Server(serde_json::from_value(body["signed"].clone()).unwrap()),
     };
@@ -228,7 +224,7 @@ async fn custody_server(house: House, losses: Losses) -> String {
         .route("/api/v1/events", get(events))
         .route("/api/v1/clearances", post(record).layer(from_fn_with_state(losses, lose)))
         .route("/api/v1/erasures", post(record_subject))
-        .route("/api/v1/standings", post(admit_client))
+        .route("/api/v1/client-statuses", post(admit_client))
         .with_state(house);
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
@@ -257,7 +253,8 @@ impl Bank {
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));
         let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(PASSPHRASE.to_vec())));
-        let store = Arc::new(Store::open(tables, wrapping, Vec::new(), now()));
+        let desk = Desk::open(Store::open(tables, wrapping, Vec::new(), now()), &data).unwrap();
+        let store = Arc::clone(&desk.store);
         let person = Person { names: vec![client.to_owned()], ..Person::default() };
         let record =
             Record::json(CLIENT.into(), Purpose::Identity, Kind::Person, now(), &person).unwrap();
@@ -282,34 +279,31 @@ impl Bank {
             review_by: now().plus_seconds(365 * DAY_S),
         };
         let Counterparty { lei, name, country, .. } = known_as.clone();
-        let office = TravelRuleService::new(TravelRuleParts {
+        let job = TravelRuleService {
             custody: custody.clone(),
-            store: Arc::clone(&store),
+            desk,
             names: NameIndex::new(custody.log(), data.join("lists")),
             institution: Institution { name, lei, country },
             host,
-            post,
-            ids: Ids::open(&data).unwrap(),
+            post: Arc::new(post),
             identifiers: [].into(),
-            folder: data.clone(),
-        });
+            inquiry_lock: Arc::default(),
+        };
         let (stop, stopping) = watch::channel(false);
         // Tests run the job themselves.
         let (tasks, _) = mpsc::unbounded_channel();
-        tokio::spawn(serve(listener, office.clone(), tasks, stopping));
-        let ids = Ids::open(&data).unwrap();
-        let job = TravelRule(office);
-        Self { house, known_as, certificate, store, ids, custody, job, losses, folder, _stop: stop }
+        tokio::spawn(serve(listener, job.clone(), tasks, stopping));
+        Self { house, known_as, certificate, store, custody, job, losses, folder, _stop: stop }
     }
 
-    pub(crate) fn desk(&self) -> Desk<'_> {
-        Desk { store: &self.store, ids: &self.ids, folder: self.folder.path(), now: now() }
+    pub(crate) fn desk(&self) -> &Desk {
+        &self.job.desk
     }
 
     /// Counts the messages to the client that aren't filed under a payment yet. Every step reads all of them.
     pub(crate) async fn unfiled_messages(&self) -> usize {
         let address = self.house.lock().await.eth.deposit.clone();
-        let place = self.ids.payers(ETH.network, &address);
+        let place = self.desk().ids.payers(ETH.network, &address);
         self.store.records_about(place, Purpose::TravelRule, GENERAL).unwrap().len()
     }
 
@@ -419,24 +413,22 @@ impl Bank {
         let classes = vec![label("basic")];
         let clients = Some(ClientRules { classes, server_admits_for_s: None });
         self.change_rules(|rules| rules.clients = clients).await;
-        let standing =
-            ClientStatus::Closed { since: "2000-01-01T00:00:00.000000Z".parse().unwrap() };
+        let status = ClientStatus::Closed { since: "2000-01-01T00:00:00.000000Z".parse().unwrap() };
         let clients = [CLIENT].into();
         let record = Digest([7; 32]);
         let mut world = self.house.lock().await;
-        agree(&mut world, SetClientStatus { clients, standing, record }.into()).await;
+        agree(&mut world, SetClientStatus { clients, status, record }.into()).await;
     }
 
     /// Erases what is due, as the compliance server does each day.
     pub(crate) async fn erase_what_is_due(&self) {
         self.catch_up().await;
         let custody = self.custody.clone();
-        let store = Arc::clone(&self.store);
-        let upkeep = PersonalDataJob { custody, store, folder: self.folder.path().to_owned() };
+        let upkeep = PersonalDataJob { custody, desk: self.desk().clone() };
         let tasks = upkeep.items();
         let task = tasks.iter().find(|task| task.to_string() == "retention").unwrap();
-        let mut place = String::new();
-        while upkeep.step(task, &mut place).await.unwrap() == Next::Continue {}
+        let mut progress = UpkeepProgress::default();
+        while upkeep.step(task, &mut progress).await.unwrap() == Next::Continue {}
     }
 
     /// Two compliance officers clear what waits for them.

@@ -3,12 +3,12 @@
 //! log, so whoever can't tell from the log can't tell from the API, its pages or its webhooks either.
 
 use crate::{
-    bank::Bank,
+    bank::{Bank, now},
     book::{HALF, house},
     travel::signed,
-    world::{CLIENT, ETH},
+    world::{CLIENT, ETH, MAKER, OFFICER},
 };
-use strongroom_compliance::{for_officers, travel::Holder};
+use strongroom_compliance::{cases::Cases, for_officers, travel::Holder};
 use strongroom_domain::{
     Digest,
     clearance::{About, Check, Party, Verdict},
@@ -104,4 +104,28 @@ async fn officers_see_a_deposit_that_a_check_refuses() {
         .unwrap();
     let open = bank.custody.read(|state| for_officers(state, &deposit, until));
     assert_eq!(open, [(check, None)]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_about_a_case_need_the_role_compliance() {
+    let bank = Bank::open("529900T8BM49AURSDO55", "Smith, Alice", house).await;
+    bank.catch_up().await;
+    let folder = tempfile::tempdir().unwrap();
+    let letter = folder.path().join("letter.txt").display().to_string();
+    std::fs::write(&letter, "a letter of the police").unwrap();
+    let out = folder.path().join("export").display().to_string();
+    // Each is assigned to a case, but only the maker has the role.
+    for person in [OFFICER, MAKER] {
+        let cases = Cases { desk: bank.desk(), person, now: now() };
+        let case = cases.open(CLIENT, "pays in circles").unwrap().to_string();
+        for command in [
+            ["case", "attach", &case, &letter].as_slice(),
+            &["case", "export", &case, "--out", &out],
+        ] {
+            let (code, output) =
+                bank.run(&[command, &["--person", &person.to_string()]].concat()).await;
+            assert_eq!(code == 0, person == MAKER, "{output}");
+            assert_eq!(output.contains("role-missing"), person == OFFICER, "{output}");
+        }
+    }
 }

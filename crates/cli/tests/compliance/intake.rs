@@ -26,7 +26,7 @@ use strongroom_compliance::{
     journal::Noted,
     people,
     private::{Kind, Person, Record},
-    travel::{Holder, Ids, TravelRule},
+    travel::Holder,
 };
 use strongroom_domain::{
     AccountId, Bytes, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
@@ -164,19 +164,16 @@ impl Exchange {
         let new_names = worker.start(NameWatch {
             custody: bank.custody.clone(),
             index: NameIndex::new(bank.custody.log(), folder.join("lists")),
-            store: Arc::clone(&bank.store),
-            folder: folder.clone(),
+            desk: bank.desk().clone(),
         });
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let intake = Intake {
             entrance: entrance(&bank, address).await,
             custody: bank.custody.clone(),
-            store: Arc::clone(&bank.store),
-            ids: Arc::new(Ids::open(&folder).unwrap()),
-            folder,
+            desk: bank.desk().clone(),
             new_names,
-            travel_tasks: Some(worker.start(TravelRule(bank.job.0.clone()))),
+            travel_tasks: Some(worker.start(bank.job.clone())),
         };
         let service = intake.router().into_make_service_with_connect_info::<SocketAddr>();
         tokio::spawn(async move { axum::serve(listener, service).await.unwrap() });
@@ -290,8 +287,8 @@ async fn a_machine_cannot_revive_an_erased_person() {
     exchange.bank.erase_what_is_due().await;
     assert_eq!(exchange.post(CLIENT, "person", &alice).await.1["rule"], "client-inactive");
     let review_by = clock::now().plus_seconds(DAY_S);
-    let standing = ClientStatus::Active { class: label("basic"), review_by };
-    let returns = SetClientStatus { clients: [CLIENT].into(), standing, record: Digest([8; 32]) };
+    let status = ClientStatus::Active { class: label("basic"), review_by };
+    let returns = SetClientStatus { clients: [CLIENT].into(), status, record: Digest([8; 32]) };
     let mut world = exchange.bank.house.lock().await;
     agree(&mut world, returns.into()).await;
     drop(world);

@@ -7,7 +7,7 @@
 //! A [`Peer`] is another institution, written in Python, which sends whatever a test tells it.
 
 use crate::{
-    bank::Bank,
+    bank::{Bank, label, now},
     book::{ETH_SEED, HALF, STRANGER_SEED, eth, house, house_with, public, secret, sign_low_s},
     peer::Peer,
     world::{CLIENT, ETH, MAKER, OFFICER, transfer},
@@ -144,6 +144,35 @@ async fn only_the_institution_of_the_payee_can_agree() {
     peer.send(callback, &approve(&stranger()));
     bank.work().await;
     assert_eq!(answer(), Some(Verdict::Refuse));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn only_the_institution_of_the_payee_learns_the_transaction() {
+    let bank = bank().await;
+    let mut peer = Peer::of(&bank);
+    let mut another = Peer::of(&bank);
+    bank.admit(&peer.known_as()).await;
+    let lei = label("5493001KJTIIGC8Y1R12");
+    bank.admit(&Counterparty { lei, name: label("Other Bank Ltd"), ..another.known_as() }).await;
+    let to = peer.own["address"].as_str().unwrap().to_owned();
+    bank.pay("Jones, Bob", Holder::Institution(to)).await;
+    bank.work().await;
+    let inquiry = peer.next_request();
+    let callback = inquiry["body"]["callback"].as_str().unwrap();
+    let address = bank.house.lock().await.eth.destination.clone();
+    let approve = |sender: &mut Peer| {
+        let own_url = format!("https://{}/paid", sender.own["host"].as_str().unwrap());
+        sender.send(callback, &json!({ "approved": { "address": address, "callback": own_url } }));
+    };
+    approve(&mut another);
+    approve(&mut peer);
+    bank.work().await;
+    let transaction = bank.carry_out().await;
+    bank.work().await;
+    // While it waits for this answer, it notes all requests that it has got.
+    approve(&mut another);
+    assert_eq!(another.unread, [] as [Value; 0]);
+    assert_eq!(peer.next_request()["body"]["txid"], transaction);
 }
 
 /// An inquiry about a payment to the bank's client. The names are in the 2020 edition of the data standard IVMS 101.
@@ -285,28 +314,22 @@ async fn a_stranger_learns_nothing_about_clients() {
 #[tokio::test(flavor = "multi_thread")]
 async fn the_journal_says_who_read_names_by_a_command() {
     let bank = bank().await;
-    let mut peer = Peer::of(&bank);
-    let to = travel_address(&bank).await;
-    let say = inquiry(&peer, "Smith Alice", 1.0);
-    peer.send(&to, &say);
-    bank.work().await;
+    bank.custody.catch_up().unwrap();
     let client = CLIENT.to_string();
     let folder = tempfile::tempdir().unwrap();
     let out = folder.path().join("export").display().to_string();
     let maker = MAKER.to_string();
     let officer = OFFICER.to_string();
-    for command in [
-        ["data", "names", &client].as_slice(),
-        &["data", "export", &client, "--out", &out],
-        &["travel", "messages"],
-    ] {
+    for command in
+        [["data", "names", &client].as_slice(), &["data", "export", &client, "--out", &out]]
+    {
         // Only the maker has the role compliance.
         let (code, output) = bank.run(&[command, &["--person", &officer]].concat()).await;
         assert!(code != 0 && output.contains("role-missing"), "{output}");
         let (code, output) = bank.run(&[command, &["--person", &maker]].concat()).await;
         assert_eq!(code, 0, "{output}");
     }
-    assert_eq!(bank.readers(), [MAKER; 3]);
+    assert_eq!(bank.readers(), [MAKER; 2]);
 }
 
 /// Signs a text as a client's own wallet does, with the key of this seed.
@@ -384,16 +407,16 @@ async fn what_officers_ordered_to_keep_is_erased_once_the_order_ends() {
     let desk = bank.desk();
     let address = bank.house.lock().await.eth.destination.clone();
     let payee = desk.ids.payee(CLIENT, ETH.network, &address);
-    let hold = Hold { law: "a court order".to_owned(), until: desk.now.plus_seconds(86_400) };
-    let hold = Record::json(payee, Purpose::Identity, Kind::Hold, desk.now, &hold).unwrap();
-    desk.store.add(CLIENT, &hold, desk.now).unwrap();
+    let hold = Hold { law: "a court order".to_owned(), until: now().plus_seconds(86_400) };
+    let hold = Record::json(payee, Purpose::Identity, Kind::Hold, now(), &hold).unwrap();
+    desk.store.add(CLIENT, &hold, now()).unwrap();
     let has = |subject, purpose| desk.store.has(subject, purpose).unwrap();
     for _ in 0..2 {
         bank.erase_what_is_due().await;
         assert!(has(payee, Purpose::TravelRule) && has(CLIENT.into(), Purpose::Identity));
     }
     // The order is stored only with the payee's identity, so erasing that ends the order.
-    desk.store.erase(payee, Purpose::Identity, desk.now).unwrap();
+    desk.store.erase(payee, Purpose::Identity, now()).unwrap();
     bank.erase_what_is_due().await;
     assert!(!has(payee, Purpose::TravelRule) && !has(CLIENT.into(), Purpose::Identity));
 }

@@ -40,7 +40,7 @@ fn serve() -> String {
 
 fn open_feed(folder: &Path, assets: &str) -> Result<PriceFeed> {
     let path = folder.join("prices.toml");
-    let config = format!("reference = 'usd'\nevery_s = 60\nout = 'out'\n[assets]\n{assets}");
+    let config = format!("currency = 'usd'\nevery_s = 60\nout = 'out'\n[assets]\n{assets}");
     fs::write(&path, config).unwrap();
     PriceFeed::open(&path)
 }

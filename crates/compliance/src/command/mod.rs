@@ -14,14 +14,24 @@ use strongroom_client::{Say, read_file};
 
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{
-    import,
-    server::{Config, failed, observe, serve},
+    lists::import,
+    server::{Config, observe, serve},
 };
 
+// The arguments of `strongroom compliance`.
+#[derive(Args)]
+pub struct ComplianceCommand {
+    /// The compliance server's configuration file (TOML).
+    #[arg(long, global = true, default_value = "compliance.toml")]
+    config: PathBuf,
+    #[command(subcommand)]
+    topic: ComplianceTopic,
+}
+
 #[derive(Subcommand)]
-pub enum ComplianceCommand {
+enum ComplianceTopic {
     /// Run the compliance server until SIGTERM or SIGINT.
-    Serve(ConfigPlace),
+    Serve,
     /// Import sanctions lists.
     #[command(subcommand)]
     Lists(ListsCommand),
@@ -37,24 +47,14 @@ pub enum ComplianceCommand {
 }
 
 #[derive(Subcommand)]
-pub enum ListsCommand {
+enum ListsCommand {
     /// Check a list's file, and let the server read it. It does so within a minute.
     Import {
         /// The list: `ofac-sdn`, `un`, `eu`, `uk` or `own`.
         list: String,
         /// The file, as its publisher offers it. `own` is CSV with the columns `address` and `reason`.
         file: PathBuf,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
-}
-
-// Where the compliance server's configuration is.
-#[derive(Args)]
-pub struct ConfigPlace {
-    /// The compliance server's configuration file (TOML).
-    #[arg(long, default_value = "compliance.toml")]
-    pub config: PathBuf,
 }
 
 // The arguments of `strongroom observe`.
@@ -73,15 +73,14 @@ impl ObserveCommand {
 
 impl ComplianceCommand {
     pub fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        match self {
-            Self::Serve(place) => serve(&place.read()?),
-            Self::Data(data) => data.run(say),
-            Self::Travel(travel) => travel.run(say),
-            Self::Case(case) => case.run(say),
-            Self::Lists(ListsCommand::Import { list, file, config }) => {
-                let folder = config.read()?.lists()?;
-                let imported = import(&folder, list, &read_file(file)?);
-                let read = imported.map_err(failed)?;
+        let config = || Config::read(&self.config);
+        match &self.topic {
+            ComplianceTopic::Serve => serve(&config()?),
+            ComplianceTopic::Data(data) => data.run(&self.config, say),
+            ComplianceTopic::Travel(travel) => travel.run(&config()?, say),
+            ComplianceTopic::Case(case) => case.run(&config()?, say),
+            ComplianceTopic::Lists(ListsCommand::Import { list, file }) => {
+                let read = import(&config()?.lists()?, list, &read_file(file)?)?;
                 say.json(&json!({
                     "sha256": read.sha256, "published": read.published,
                     "entries": read.entries.len(), "addresses": read.addresses().len(),
@@ -89,11 +88,5 @@ impl ComplianceCommand {
                 }))
             }
         }
-    }
-}
-
-impl ConfigPlace {
-    fn read(&self) -> Result<Config> {
-        Config::read(&self.config)
     }
 }

@@ -4,36 +4,30 @@
 //! A restored backup can bring erased data back. The log says what was erased, so commands that show or give away
 //! records pass this to the store, which erases it again first.
 
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
 use strongroom_api::clock;
-use strongroom_client::{Say, UserConfigFile, parse_label, read_file, read_json};
+use strongroom_client::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
 use strongroom_domain::{
-    ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, clients::ClientStatus,
-    policy::Label, subjects::Purpose,
+    ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, policy::Label,
+    subjects::Purpose,
 };
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_store::LogLocation;
 
-use super::ConfigPlace;
 use crate::{
-    NameIndex, backup_was_tested, compare_names,
-    journal::{Noted, note},
-    kept_until, people,
-    private::{Kind, Order, OrderSignature, Person, Record, RecordHead, Store, open_tables},
-    request_erasure,
-    server::{Config, failed},
-    travel::Ids,
+    NameIndex,
+    names::compare_names,
+    private::{Kind, Order, OrderSignature, Person, Record, Store, open_tables},
+    server::Config,
+    upkeep::{backup_was_tested, kept_until, left_at, request_erasure},
 };
 
 #[derive(Subcommand)]
-pub enum DataCommand {
+pub(super) enum DataCommand {
     /// Store a record about somebody. Prints its commitment, which the log may have.
     Add(Add),
     /// Show which entries of sanctions lists have names like somebody's.
@@ -43,8 +37,6 @@ pub enum DataCommand {
         /// Your id in the charter, for the journal.
         #[arg(long)]
         person: PersonId,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
     /// Write all that is kept about somebody to a new folder, for that person.
     Export {
@@ -56,8 +48,6 @@ pub enum DataCommand {
         /// The new folder.
         #[arg(long)]
         out: PathBuf,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
     /// Erase somebody's data at their request, except what a law demands to keep.
     Erase {
@@ -66,8 +56,6 @@ pub enum DataCommand {
         /// The law that demands to keep the rest.
         #[arg(long, default_value = "AMLR 77", value_parser = parse_label)]
         law: Label,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
     /// Sign an order to keep data for longer, or to give records to somebody. Prints what you sign.
     Sign(Sign),
@@ -77,13 +65,11 @@ pub enum DataCommand {
     CheckBackup {
         /// The restored database: a file, or postgres://user@host/database.
         backup: LogLocation,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
 }
 
 #[derive(Args)]
-pub struct Add {
+pub(super) struct Add {
     /// The client. Data is kept until some years after the client leaves.
     client: ClientId,
     /// Somebody else around the client, such as an owner. Default: the client.
@@ -98,26 +84,24 @@ pub struct Add {
     /// Any file.
     #[arg(long)]
     document: Option<PathBuf>,
-    #[command(flatten)]
-    config: ConfigPlace,
 }
 
 #[derive(Args)]
-pub struct Sign {
+pub(super) struct Sign {
     /// The order: JSON with `hold` or `disclose`.
     order: PathBuf,
     /// The log's id, as in the charter.
     #[arg(long)]
     log: LogId,
     #[command(flatten)]
-    config: UserConfigFile,
+    user_config: ExtraUserConfigFile,
     /// Where to write the signature.
     #[arg(long)]
     out: PathBuf,
 }
 
 #[derive(Args)]
-pub struct CarryOut {
+pub(super) struct CarryOut {
     /// The order.
     order: PathBuf,
     /// The signature files.
@@ -126,8 +110,6 @@ pub struct CarryOut {
     /// The folder for records that are given to somebody.
     #[arg(long)]
     out: PathBuf,
-    #[command(flatten)]
-    config: ConfigPlace,
 }
 
 /// Reads a purpose. Refuses `case`, because a file must belong to one case.
@@ -141,75 +123,59 @@ fn purpose(text: &str) -> Result<Purpose, String> {
 }
 
 impl DataCommand {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, config_file: &Path, say: &mut Say<'_>) -> Result<()> {
+        // Officers sign on their own computers, which don't have this file.
+        let config = || Config::read(config_file);
         match self {
-            Self::Add(add) => add.run(say),
-            Self::Names { subject, person, config } => {
-                names(&config.read()?, *subject, *person, say)
+            Self::Add(add) => add.run(&config()?, say),
+            Self::Names { subject, person } => names(&config()?, *subject, *person, say),
+            Self::Export { subject, person, out } => {
+                export(&config()?, *subject, *person, out, say)
             }
-            Self::Export { subject, person, out, config } => {
-                export(&config.read()?, *subject, *person, out, say)
-            }
-            Self::Erase { subject, law, config } => {
-                let config = config.read()?;
-                if config.store(Vec::new())?.client_of(*subject)?.is_none() {
-                    let reason = format!("there is no data of {subject}");
-                    return Err(failed(reason));
-                }
-                request_erasure(&config.folder()?, *subject, law)?;
+            Self::Erase { subject, law } => {
+                let desk = config()?.desk(None)?;
+                ensure!(desk.store.client_of(*subject)?.is_some(), "there is no data of {subject}");
+                request_erasure(&desk, *subject, law)?;
                 say.text("the server erases it within a minute\n")
             }
             Self::Sign(sign) => sign.run(say),
-            Self::CarryOut(carry_out) => carry_out.run(say),
-            Self::CheckBackup { backup, config } => check(&config.read()?, backup, say),
+            Self::CarryOut(carry_out) => carry_out.run(&config()?, say),
+            Self::CheckBackup { backup } => check(&config()?, backup, say),
         }
     }
 }
 
 impl Add {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
         let subject = self.subject.unwrap_or_else(|| self.client.into());
         let now = clock::now();
         let purpose = self.purpose;
         let record = if let Some(path) = &self.document {
-            let file = path.file_name().map(|name| name.to_string_lossy().into_owned());
-            let head =
-                RecordHead { subject, purpose, kind: Kind::Document, at: now, file, machine: None };
-            Record { head, content: read_file(path)? }
+            let mut record = Record::new(subject, purpose, Kind::Document, now, read_file(path)?);
+            record.head.file = path.file_name().map(|name| name.to_string_lossy().into_owned());
+            record
         } else {
             let person: Person = read_json(self.person.as_deref().unwrap_or(Path::new("")))?;
             Record::json(subject, purpose, Kind::Person, now, &person)?
         };
-        let config = self.config.read()?;
-        let commitment = config.store(Vec::new())?.add(self.client, &record, now)?;
+        let desk = config.desk(None)?;
+        let commitment = desk.store.add(self.client, &record, now)?;
         if record.head.kind == Kind::Person {
-            compare_names(&config.folder()?, subject)?;
+            compare_names(&desk, subject)?;
         }
         say.json(&json!({ "subject": subject, "record": commitment }))
     }
-}
-
-/// Notes in the journal what somebody reads about a person or company. This comes before the reading, so that a crash
-/// hides none.
-fn note_read(config: &Config, store: &Store, reader: PersonId, what: String) -> Result<()> {
-    let noted = Noted::Read { person: reader, what, purpose: Purpose::Identity };
-    Ok(note(store, &Ids::open(&config.folder()?)?, &noted, clock::now())?)
 }
 
 /// Prints the entries of sanctions lists with names like the subject's. Leaves out those of which officers have said
 /// that they are somebody else.
 fn names(config: &Config, subject: SubjectId, reader: PersonId, say: &mut Say<'_>) -> Result<()> {
     let log_copy = config.log_for(reader)?;
-    let store = config.store(log_copy.read(|state| state.subjects.erased().collect()))?;
-    note_read(config, &store, reader, format!("the names of {subject}"))?;
-    let index = NameIndex::new(log_copy, config.lists()?);
-    let (known_as, others) = people(&store, subject)?;
-    let mut like = BTreeSet::new();
-    for person in &known_as {
-        like.extend(index.matches(person)?);
-    }
-    like.retain(|similar| !others.contains(&similar.entry));
-    say.json(&json!({ "subject": subject, "known_as": known_as, "like": like }))
+    let desk = config.desk(Some(&log_copy))?;
+    desk.note_read(reader, format!("the names of {subject}"), Purpose::Identity)?;
+    let (known_as, similar) =
+        NameIndex::new(log_copy, config.lists()?).compare(&desk.store, subject)?;
+    say.json(&json!({ "subject": subject, "known_as": known_as, "similar": similar }))
 }
 
 /// Reads the log first, because it knows until when data is kept.
@@ -221,16 +187,13 @@ fn export(
     say: &mut Say<'_>,
 ) -> Result<()> {
     let log_copy = config.log_for(reader)?;
-    let store = config.store(log_copy.read(|state| state.subjects.erased().collect()))?;
-    note_read(config, &store, reader, format!("all data of {subject}"))?;
-    let client = store.client_of(subject)?;
+    let desk = config.desk(Some(&log_copy))?;
+    desk.note_read(reader, format!("all data of {subject}"), Purpose::Identity)?;
+    let client = desk.store.client_of(subject)?;
     let kept = log_copy.read(|state| {
         // Any time will do, because only the purposes are needed here.
         let purposes = kept_until(state, Timestamp::EPOCH).into_keys();
-        let closed_since = client.and_then(|client| match state.clients.standing(client) {
-            Some(ClientStatus::Closed { since }) => Some(*since),
-            Some(ClientStatus::Active { .. }) | None => None,
-        });
+        let closed_since = client.and_then(|client| left_at(state, client));
         let describe = |purpose: Purpose| {
             let until = closed_since.and_then(|since| kept_until(state, since).remove(&purpose));
             let open = "some years after the relationship ends".to_owned();
@@ -239,14 +202,14 @@ fn export(
         // The person must not learn whether there is a case.
         purposes.filter(|purpose| *purpose != Purpose::Case).map(describe).collect()
     });
-    let records = store.export(subject, &kept, out)?;
+    let records = desk.store.export(subject, &kept, out)?;
     say.json(&json!({ "subject": subject, "records": records }))
 }
 
 impl Sign {
     fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let order: Order = read_json(&self.order)?;
-        let config = self.config.read()?;
+        let config = self.user_config.read()?;
         let person = config.person_id()?;
         let text = order.text(self.log, person);
         say.text(&text)?;
@@ -260,16 +223,14 @@ impl Sign {
 }
 
 impl CarryOut {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
         let order: Order = read_json(&self.order)?;
         let signatures = self.signatures.iter().map(|path| read_json(path));
         let signatures = signatures.collect::<Result<Vec<OrderSignature>, _>>()?;
-        let config = self.config.read()?;
         let log_copy = config.log_copy()?;
-        let store = config.store(log_copy.read(|state| state.subjects.erased().collect()))?;
-        let done = log_copy
-            .read(|state| order.carry_out(&store, state, &signatures, &self.out, clock::now()));
-        done?;
+        let store = config.desk(Some(&log_copy))?.store;
+        let now = clock::now();
+        log_copy.read(|state| order.carry_out(&store, state, &signatures, &self.out, now))?;
         say.text("done\n")
     }
 }
@@ -277,18 +238,15 @@ impl CarryOut {
 /// Reads a restored backup with the keys of this server. If all of it is readable, the server needn't keep the keys
 /// that only older backups need. Without them, nobody can read there what was erased since.
 fn check(config: &Config, backup: &LogLocation, say: &mut Say<'_>) -> Result<()> {
-    if *backup == config.private()? {
-        let reason = "this is the server's own database: name a restored backup";
-        return Err(failed(reason));
-    }
+    ensure!(
+        *backup != config.private()?,
+        "this is the server's own database: name a restored backup"
+    );
     let tables = open_tables(backup)?;
     let store = Store::open(tables, config.wrapping()?, Vec::new(), clock::now());
     let subjects = store.check()?;
-    if subjects == 0 {
-        let reason = "the backup has no personal data: is it the right database?";
-        return Err(failed(reason));
-    }
+    ensure!(subjects > 0, "the backup has no personal data: is it the right database?");
     let day = store.day()?;
     backup_was_tested(&config.folder()?, day)?;
-    say.json(&json!({ "subjects": subjects, "key_of": day.to_string() }))
+    say.json(&json!({ "subjects": subjects, "key_day": day.to_string() }))
 }

@@ -1,32 +1,28 @@
-//! `strongroom compliance travel`: who is behind the addresses that clients pay, proofs that an address is a client's own,
-//! and messages of other institutions. Each command works while the server runs.
+//! `strongroom compliance travel`: who is behind the addresses that clients pay, and proofs that an address is a
+//! client's own. Each command works while the server runs. Officers answer other institutions on the page `/messages`.
 //!
-//! The travel rule demands that institutions tell each other who pays and who is paid. All messages about one address
-//! are in its *mailbox*, whose id is called `place` here.
+//! The travel rule demands that institutions tell each other who pays and who is paid.
 
 use std::path::PathBuf;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use clap::{Args, Subcommand};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::json;
-use strongroom_api::clock;
 use strongroom_chains::parse_address;
 use strongroom_client::{Say, read_json};
-use strongroom_domain::{Address, Asset, ClientId, Network, PersonId, SubjectId, TransferId};
+use strongroom_domain::{Address, Asset, ClientId, Network, TransferId};
 use strongroom_secrets::{Existing, read_secret, write_durably};
 
-use super::ConfigPlace;
 use crate::{
-    VerifiedLog,
-    journal::note_names,
-    private::{Person, Store},
+    Desk,
+    private::Person,
     server::{Config, TravelConfig, failed},
-    travel::{Desk, Ids, PayeeRequest, Post},
+    travel::{PayeeRequest, Post},
 };
 
 #[derive(Subcommand)]
-pub enum TravelCommand {
+pub(super) enum TravelCommand {
     /// Say who is behind an address that a client pays.
     Payee(PayeeArguments),
     /// Print a text for a client who says that an address is their own. They sign it with the address's key.
@@ -50,45 +46,17 @@ pub enum TravelCommand {
     },
     /// Print the travel address for payments to a client's address here. The client gives it to whoever pays.
     Address(ClientAddress),
-    /// Show inquiries of other institutions that nobody has answered.
-    Messages {
-        /// Your id in the charter, for the journal.
-        #[arg(long)]
-        person: PersonId,
-        #[command(flatten)]
-        config: ConfigPlace,
-    },
-    /// Answer an inquiry.
-    Answer {
-        /// Its `place`.
-        place: SubjectId,
-        /// Its `about`.
-        about: String,
-        /// Agree to the payment. Default: reject it.
-        #[arg(long)]
-        approve: bool,
-        /// Your reason, for auditors.
-        #[arg(long)]
-        reason: String,
-        #[command(flatten)]
-        config: ConfigPlace,
-    },
     /// Print the link to a page for a contact at an institution that takes no messages.
     Link {
         /// The transfer.
         transfer: TransferId,
-        #[command(flatten)]
-        config: ConfigPlace,
     },
     /// Create the certificate and key that the configuration names. Prints what other institutions must know.
-    Certificate {
-        #[command(flatten)]
-        config: ConfigPlace,
-    },
+    Certificate,
 }
 
 #[derive(Args)]
-pub struct ClientAddress {
+pub(super) struct ClientAddress {
     /// The client.
     client: ClientId,
     /// The address's network, such as `bitcoin`.
@@ -97,12 +65,10 @@ pub struct ClientAddress {
     /// The address.
     #[arg(long)]
     address: String,
-    #[command(flatten)]
-    config: ConfigPlace,
 }
 
 #[derive(Args)]
-pub struct PayeeArguments {
+pub(super) struct PayeeArguments {
     // The address.
     #[command(flatten)]
     client_address: ClientAddress,
@@ -122,111 +88,51 @@ pub struct PayeeArguments {
 
 impl ClientAddress {
     fn address(&self) -> Result<Address> {
-        let address = parse_address(self.network, &self.address);
-        address.map_err(failed)
-    }
-}
-
-/// The configuration and the files that each command uses.
-struct Opened {
-    config: Config,
-    store: Store,
-    ids: Ids,
-    folder: PathBuf,
-}
-
-impl Opened {
-    fn new(place: &ConfigPlace) -> Result<Self> {
-        let config = place.read()?;
-        let store = config.store(Vec::new())?;
-        let folder = config.folder()?;
-        Ok(Self { ids: Ids::open(&folder)?, config, store, folder })
-    }
-
-    fn desk(&self) -> Desk<'_> {
-        let Self { store, ids, folder, .. } = self;
-        Desk { store, ids, folder, now: clock::now() }
-    }
-
-    fn log(&self) -> Result<VerifiedLog> {
-        self.config.log_copy()
-    }
-
-    fn travel(&self) -> Result<&TravelConfig> {
-        self.config
-            .travel_rule
-            .as_ref()
-            .ok_or_else(|| failed("the configuration has no [travel_rule]".to_owned()))
+        Ok(parse_address(self.network, &self.address)?)
     }
 }
 
 impl TravelCommand {
-    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+    pub(super) fn run(&self, config: &Config, say: &mut Say<'_>) -> Result<()> {
+        let desk = config.desk(None)?;
+        let travel =
+            || config.travel_rule.as_ref().context("the configuration has no [travel_rule]");
         match self {
-            Self::Payee(payee) => payee.run(say),
-            Self::Challenge(client_address) => {
-                let opened = Opened::new(&client_address.config)?;
-                let address = client_address.address()?;
-                let text = opened.desk().challenge((
-                    client_address.client,
-                    client_address.network,
-                    &address,
-                ))?;
+            Self::Payee(payee) => payee.run(&desk, say),
+            Self::Challenge(owned) => {
+                let text = desk.challenge((owned.client, owned.network, &owned.address()?))?;
                 say.text(&format!("{text}\n"))
             }
-            Self::Prove { client_address, signature } => {
-                let opened = Opened::new(&client_address.config)?;
-                let address = client_address.address()?;
-                let proven = opened
-                    .desk()
-                    .prove((client_address.client, client_address.network, &address), signature)?;
-                say.json(&json!({ "record": proven }))
-            }
-            Self::TestPayment { client_address, asset } => {
-                let opened = Opened::new(&client_address.config)?;
-                let address = client_address.address()?;
-                let decimals = opened.log()?.read(|state| state.tokens().decimals(*asset));
-                let unknown = || failed(format!("the policy doesn't admit {asset}"));
-                let decimals = decimals.ok_or_else(unknown)?;
-                let client_and_address = (client_address.client, client_address.network, &address);
-                let amount = opened.desk().test_payment(client_and_address, *asset, decimals)?;
-                let shown = amount.with_decimals(decimals);
-                say.json(
-                    &json!({ "from": address, "pay": shown, "asset": asset, "within_s": 3600 }),
-                )
-            }
-            Self::Address(client_address) => {
-                let opened = Opened::new(&client_address.config)?;
-                let address = client_address.address()?;
-                let host = &opened.travel()?.host;
-                let client_and_address = (client_address.client, client_address.network, &address);
-                let travel_address = opened.desk().travel_address(client_and_address, host)?;
-                say.json(&json!({ "travel_address": travel_address.to_string() }))
-            }
-            Self::Messages { person, config } => {
-                let opened = Opened::new(config)?;
-                let open = opened.desk().inquiries(&opened.config.log_for(*person)?)?;
-                let clients = open.iter().map(|question| question.place).collect();
-                note_names(&opened.store, &opened.ids, *person, &clients, clock::now())?;
-                say.json(&json!(open))
-            }
-            Self::Answer { place, about, approve, reason, config } => {
-                let record = Opened::new(config)?.desk().answer(*place, about, *approve, reason)?;
+            Self::Prove { client_address: owned, signature } => {
+                let record =
+                    desk.prove((owned.client, owned.network, &owned.address()?), signature)?;
                 say.json(&json!({ "record": record }))
             }
-            Self::Link { transfer, config } => {
-                let opened = Opened::new(config)?;
-                let link = opened.desk().link(&opened.log()?, *transfer)?;
-                say.json(&json!({ "path": link }))
+            Self::TestPayment { client_address: owned, asset } => {
+                let from = owned.address()?;
+                let decimals = config.log_copy()?.read(|state| state.tokens().decimals(*asset));
+                let decimals =
+                    decimals.with_context(|| format!("the policy doesn't admit {asset}"))?;
+                let amount =
+                    desk.test_payment((owned.client, owned.network, &from), *asset, decimals)?;
+                let shown = amount.with_decimals(decimals);
+                say.json(&json!({ "from": from, "pay": shown, "asset": asset, "within_s": 3600 }))
             }
-            Self::Certificate { config } => certificate(&Opened::new(config)?, say),
+            Self::Address(owned) => {
+                let paid = (owned.client, owned.network, &owned.address()?);
+                let travel_address = desk.travel_address(paid, &travel()?.host)?;
+                say.json(&json!({ "travel_address": travel_address.to_string() }))
+            }
+            Self::Link { transfer } => {
+                say.json(&json!({ "path": desk.link(&config.log_copy()?, *transfer)? }))
+            }
+            Self::Certificate => certificate(travel()?, say),
         }
     }
 }
 
 impl PayeeArguments {
-    fn run(&self, say: &mut Say<'_>) -> Result<()> {
-        let opened = Opened::new(&self.client_address.config)?;
+    fn run(&self, desk: &Desk, say: &mut Say<'_>) -> Result<()> {
         let client = self.client_address.client;
         let request = PayeeRequest {
             network: self.client_address.network,
@@ -236,19 +142,17 @@ impl PayeeArguments {
             travel_address: self.travel_address.clone(),
             contact: self.contact.clone(),
         };
-        let payee = request.payee(&opened.store, client)?;
-        let record = opened.desk().name(client, payee)?;
+        let payee = request.payee(&desk.store, client)?;
+        let record = desk.name(client, payee)?;
         say.json(&json!({ "record": record }))
     }
 }
 
 /// Self-signed, because others only compare its key.
-fn certificate(opened: &Opened, say: &mut Say<'_>) -> Result<()> {
-    let travel = opened.travel()?;
+fn certificate(travel: &TravelConfig, say: &mut Say<'_>) -> Result<()> {
     let host = travel.host.split(':').next().unwrap_or_default().to_owned();
-    let key = KeyPair::generate().map_err(failed)?;
-    let params = CertificateParams::new(vec![host]).map_err(failed)?;
-    let certificate = params.self_signed(&key).map_err(failed)?;
+    let key = KeyPair::generate()?;
+    let certificate = CertificateParams::new(vec![host])?.self_signed(&key)?;
     write_durably(&travel.key, key.serialize_pem().as_bytes(), Existing::Keep)?;
     write_durably(&travel.certificate, certificate.pem().as_bytes(), Existing::Keep)?;
     let tls_identity = Post::new(certificate.pem().as_bytes(), &read_secret(&travel.key)?);

@@ -195,10 +195,10 @@ impl Observer {
             }
         }
         for (id, difference) in state.reconciliation.open() {
-            let DifferenceKind::Balance { wallet, .. } = difference.what else { continue };
+            let DifferenceKind::Balance { wallet, .. } = difference.kind else { continue };
             let fact = ChainFact::Difference(id);
             let Some(content) = awaited_content(fact, wallet) else { continue };
-            claims.push((fact, content, BalanceClaim::Surplus(difference.what.clone())));
+            claims.push((fact, content, BalanceClaim::Surplus(difference.kind.clone())));
         }
         claims
     }

@@ -34,14 +34,14 @@ pub(super) struct Answer {
     name: String,
 }
 
-/// Finds the question of a link. `place` is the mailbox with all messages about the payment's address. Callers who try
+/// Finds the question of a link. The mailbox has all messages about the payment's address. Callers who try
 /// links that don't exist are slowed down.
-async fn find(site: &Site, from: Peer, place: &str, transfer: &str) -> Result<Question, Problem> {
-    let ids = place.parse::<SubjectId>().ok().zip(transfer.parse::<TransferId>().ok());
+async fn find(site: &Site, from: Peer, mailbox: &str, transfer: &str) -> Result<Question, Problem> {
+    let ids = mailbox.parse::<SubjectId>().ok().zip(transfer.parse::<TransferId>().ok());
     let question = match ids {
-        Some((place, transfer)) => {
+        Some((mailbox, transfer)) => {
             let ask = move |site: &Site| {
-                site.desk().contact_question(&site.custody.log(), place, transfer)
+                site.desk.contact_question(&site.custody.log(), mailbox, transfer)
             };
             site.run(ask).await?
         }
@@ -50,9 +50,8 @@ async fn find(site: &Site, from: Peer, place: &str, transfer: &str) -> Result<Qu
     let Some(question) = question else {
         let Peer(address) = from;
         site.entrance.rates.failed(address)?;
-        return Err(
-            Failure::NotFound { what: "question", id: "behind this link".to_owned() }.into()
-        );
+        let id = "behind this link".to_owned();
+        return Err(Failure::NotFound { what: "question", id }.into());
     };
     Ok(question)
 }
@@ -65,26 +64,26 @@ fn question_page(site: &Site, question: &Question) -> Page {
 pub(super) async fn page(
     State(site): State<Site>,
     from: Peer,
-    Path((place, transfer)): Path<(String, String)>,
+    Path((mailbox, transfer)): Path<(String, String)>,
 ) -> Result<Page, Problem> {
-    let question = find(&site, from, &place, &transfer).await?;
+    let question = find(&site, from, &mailbox, &transfer).await?;
     Ok(question_page(&site, &question))
 }
 
 pub(super) async fn answer(
     State(site): State<Site>,
     from: Peer,
-    Path((place, transfer)): Path<(String, String)>,
+    Path((mailbox, transfer)): Path<(String, String)>,
     Form(Answer { agree, name }): Form<Answer>,
 ) -> Result<Page, Problem> {
-    let question = find(&site, from, &place, &transfer).await?;
+    let question = find(&site, from, &mailbox, &transfer).await?;
     let name = name.trim().to_owned();
     if !["yes", "no"].contains(&agree.as_str()) || name.is_empty() || name.len() > MAX_NAME_BYTES {
         return Err(Failure::Malformed("write your name, and press yes or no".to_owned()).into());
     }
-    let place = question.place;
+    let mailbox = question.mailbox;
     let about = question.about.clone();
-    let answer = move |site: &Site| site.desk().answer(place, &about, agree == "yes", &name);
+    let answer = move |site: &Site| site.desk.answer(mailbox, &about, agree == "yes", &name);
     site.run(answer).await?;
     Ok(question_page(&site, &Question { answer: Some(true), ..question }))
 }

@@ -71,7 +71,7 @@ pub(super) fn listed_address(site: &Site, address: &Address) -> Option<ListedAdd
     let mut files = site.list_entries.0.lock().unwrap_or_else(PoisonError::into_inner);
     if files.get(&list).is_none_or(|file| file.sha256 != last_read.sha256) {
         files.remove(&list);
-        match read_list_file(&site.folder.join("lists"), &list, last_read.sha256) {
+        match read_list_file(&site.desk.folder.join("lists"), &list, last_read.sha256) {
             Ok(file) => drop(files.insert(list.clone(), EntriesOfFile::new(&file))),
             Err(error) => tracing::error!(%error, "can't show the entry of a list"),
         }
@@ -90,7 +90,7 @@ pub(super) async fn usual_payments(site: &Site, payment: &WaitingPayment) -> Str
     } else {
         "transactions?state=confirmed&client"
     };
-    let client = payment.client;
+    let client = payment.details.client;
     let path = format!("/api/v1/{filter}={client}&newest_first=true&limit={MAX_PAST_PAYMENTS}");
     let report = timeout(REPORT_TIMEOUT, site.custody.report(&path)).await;
     let report = report.ok().and_then(Result::ok).unwrap_or_default();
@@ -113,23 +113,24 @@ fn summarise(tokens: &Tokens, payment: &WaitingPayment, rows: &[Value]) -> Optio
         let cell = row.get(column).unwrap_or(&Value::Null);
         let addresses = cell.as_array().map_or(std::slice::from_ref(cell), Vec::as_slice);
         let mut addresses = addresses.iter().filter_map(Value::as_str);
-        addresses
-            .any(|past| payment.outside_addresses.iter().any(|address| address.as_str() == past))
+        addresses.any(|past| {
+            payment.details.outside_addresses.iter().any(|address| address.as_str() == past)
+        })
     };
     let same_party = rows.iter().filter(is_same_party).count();
     let count = rows.len();
     let plural = if count == 1 { "" } else { "s" };
     let at_least = if count == MAX_PAST_PAYMENTS { "At least " } else { "" };
     let text = format!("{at_least}{count} {kind}{plural} since {since}, {same_party} {direction}.");
-    let asset = payment.asset.to_string();
+    let asset = payment.details.asset.to_string();
     let in_asset = rows.iter().filter(|row| row.get("asset").is_some_and(|paid| *paid == asset));
     let units = in_asset.map(|row| row.get("amount")?.as_str()?.parse::<u128>().ok());
     let mut units = units.collect::<Option<Vec<_>>>()?;
     units.sort_unstable();
     let (Some(median), Some(largest)) = (units.get(units.len() / 2), units.last()) else {
-        return Some(format!("{text} None in {}.", asset_name(payment.asset)));
+        return Some(format!("{text} None in {}.", asset_name(payment.details.asset)));
     };
     // The template escapes the whole sentence, and symbols have no characters that would be escaped twice.
-    let amount = |units: &u128| full_amount(tokens, Amount::new(*units), payment.asset).0;
+    let amount = |units: &u128| full_amount(tokens, Amount::new(*units), payment.details.asset).0;
     Some(format!("{text} Typically {}, at most {}.", amount(median), amount(largest)))
 }

@@ -1,14 +1,12 @@
 //! `/cases`: suspicions. People see only the cases that they are assigned to. A case is the list of what they have
 //! added to it.
 
-use std::collections::BTreeSet;
-
 use askama::Template;
 use axum::{Json, extract::Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{ClientId, PersonId, clearance::About};
+use strongroom_domain::{ClientId, clearance::About};
 use strongroom_pages::{
     escape::Markup,
     format::{full_time, person},
@@ -81,7 +79,7 @@ pub(super) async fn page(officer: Officer, Path(id): Path<String>) -> Result<Pag
     let case = officer.with_cases(move |cases| cases.read(id)).await?;
     let me = officer.person.to_string();
     let lines = case.entries.iter().map(|(at, _commitment, entry)| {
-        (full_time(*at), person(&entry.person.to_string(), &me), describe(&entry.what))
+        (full_time(*at), person(&entry.person.to_string(), &me), describe(&entry.event))
     });
     let lines = lines.collect();
     Ok(officer.page("Case", &CasePage { case, lines }, "Cases"))
@@ -117,10 +115,8 @@ pub(super) async fn add(
     let what = match kind {
         Kind::Assign => {
             let people = text.split_whitespace().map(str::parse).collect::<Result<_, _>>();
-            let people: BTreeSet<PersonId> = people.map_err(|_| {
-                Failure::Malformed("write the people’s ids, with spaces between them".to_owned())
-            })?;
-            CaseEvent::Assigned(people)
+            let advice = "write the people’s ids, with spaces between them";
+            CaseEvent::Assigned(people.map_err(|_| Failure::Malformed(advice.to_owned()))?)
         }
         Kind::Note => CaseEvent::Noted(text),
         Kind::Stop => CaseEvent::Stopped(payment(&officer, &text)?),

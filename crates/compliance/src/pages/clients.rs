@@ -8,15 +8,14 @@ use axum::{
 };
 use serde::Deserialize;
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{ClientId, Digest, SubjectId, clients::ClientStatus, subjects::Purpose};
-use strongroom_pages::{escape::Markup, format::full_time, frame::Page};
+use strongroom_domain::{
+    ClientId, Digest, PersonId, SubjectId, Timestamp, clients::ClientStatus, subjects::Purpose,
+};
+use strongroom_pages::frame::Page;
 use uuid::Uuid;
 
-use super::Officer;
-use crate::{
-    journal::{Noted, note},
-    private::{DOCUMENTS, GENERAL, Kind, Person},
-};
+use super::{Officer, Site};
+use crate::private::{DOCUMENTS, GENERAL, Kind, Person, StoreError};
 
 /// The most records, and the most related people, that a page shows.
 const MAX_SHOWN: usize = 100;
@@ -44,12 +43,12 @@ pub(super) async fn find(officer: Officer, Query(query): Query<FindQuery>) -> Re
 struct ClientData {
     id: SubjectId,
     /// `None`: somebody around a client.
-    standing: Option<String>,
+    status: Option<String>,
     people: Vec<Person>,
     /// Owners, payees and others whose data is kept as long as the client's.
     around: Vec<SubjectId>,
     /// The time, purpose, kind and commitment of each record.
-    records: Vec<(Markup, Purpose, &'static str, Digest)>,
+    records: Vec<(Timestamp, Purpose, &'static str, Digest)>,
     /// How many records the page leaves out.
     left_out: usize,
 }
@@ -68,7 +67,7 @@ const fn kind_name(kind: Kind) -> &'static str {
     }
 }
 
-fn describe_standing(status: &ClientStatus) -> String {
+fn describe_status(status: &ClientStatus) -> String {
     match status {
         ClientStatus::Active { class, review_by } => {
             format!("active, in the class {class}, to be reviewed by {review_by}")
@@ -92,57 +91,46 @@ pub(super) async fn page(
     let unknown = || Failure::NotFound { what: "client", id: id.clone() };
     let subject: SubjectId = id.parse().map_err(|_| unknown())?;
     let reader = officer.person;
-    let now = officer.now;
-    let data = officer.site.run(move |site| {
-        // If the subject is a client, both have the same id.
-        let client = ClientId(subject.0);
-        let standing =
-            site.custody.read(|state| state.clients.standing(client).map(describe_standing));
-        if standing.is_none() && site.store.client_of(subject)?.is_none() {
-            return Ok(None);
-        }
-        let mut people = Vec::new();
-        let mut records = Vec::new();
-        let topics = [GENERAL, DOCUMENTS].into_iter().chain(payment);
-        // Cases have pages of their own, for the people who are assigned to them.
-        for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
-            for topic in topics.clone() {
-                for (commitment, record) in site.store.records_about(subject, purpose, topic)? {
-                    if record.head.kind == Kind::Person {
-                        people.push(record.read::<Person>()?);
-                    }
-                    records.push((
-                        record.head.at,
-                        purpose,
-                        kind_name(record.head.kind),
-                        commitment,
-                    ));
-                }
-            }
-        }
-        // This comes before anybody sees the page, so that a crash hides no reading.
-        if !records.is_empty() {
-            let what = format!("all data of {subject}");
-            let noted = Noted::Read { person: reader, what, purpose: Purpose::Identity };
-            note(&site.store, &site.ids, &noted, now)?;
-        }
-        records.sort_by(|first, second| second.cmp(first));
-        let left_out = records.len().saturating_sub(MAX_SHOWN);
-        let shown = records.into_iter().take(MAX_SHOWN);
-        let shown =
-            shown.map(|(at, purpose, kind, commitment)| (full_time(at), purpose, kind, commitment));
-        let mut around = site.store.of_client(client)?;
-        around.retain(|other| *other != subject);
-        around.truncate(MAX_SHOWN);
-        Ok(Some(ClientData {
-            id: subject,
-            standing,
-            people,
-            around,
-            records: shown.collect(),
-            left_out,
-        }))
-    });
+    let data = officer.site.run(move |site| client_data(site, subject, payment, reader));
     let data = data.await?.ok_or_else(unknown)?;
     Ok(officer.page("Client", &data, "Clients"))
+}
+
+/// Returns `None` if neither the log nor the private store knows the subject. Blocks.
+fn client_data(
+    site: &Site,
+    id: SubjectId,
+    payment: Option<Uuid>,
+    reader: PersonId,
+) -> Result<Option<ClientData>, StoreError> {
+    let store = &site.desk.store;
+    // If the subject is a client, both have the same id.
+    let client = ClientId(id.0);
+    let status = site.custody.read(|state| state.clients.status(client).map(describe_status));
+    if status.is_none() && store.client_of(id)?.is_none() {
+        return Ok(None);
+    }
+    let mut people = Vec::new();
+    let mut records = Vec::new();
+    // Cases have pages of their own, for the people who are assigned to them.
+    for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
+        for topic in [GENERAL, DOCUMENTS].into_iter().chain(payment) {
+            for (commitment, record) in store.records_about(id, purpose, topic)? {
+                if record.head.kind == Kind::Person {
+                    people.push(record.read::<Person>()?);
+                }
+                records.push((record.head.at, purpose, kind_name(record.head.kind), commitment));
+            }
+        }
+    }
+    if !records.is_empty() {
+        site.desk.note_read(reader, format!("all data of {id}"), Purpose::Identity)?;
+    }
+    records.sort_by(|first, second| second.cmp(first));
+    let left_out = records.len().saturating_sub(MAX_SHOWN);
+    records.truncate(MAX_SHOWN);
+    let mut around = store.of_client(client)?;
+    around.retain(|other| *other != id);
+    around.truncate(MAX_SHOWN);
+    Ok(Some(ClientData { id, status, people, around, records, left_out }))
 }

@@ -36,14 +36,12 @@ use uuid::Uuid;
 use super::{
     Officer, START, Site,
     background::{ListedAddress, list_naming, listed_address, usual_payments},
-    not_recorded,
     passkey::passkeys,
     reviews::{WaitingPayment, check_name, open_payment, readable, waiting_payment},
 };
 use crate::{
-    journal::{Noted, note},
-    private::{Kind, Record, StoreError},
-    screening::topic_of,
+    payment::{Payment, topic_of},
+    private::{Dated, Kind, Record, StoreError},
 };
 
 /// The most reasons that the page shows.
@@ -158,36 +156,27 @@ fn proposed_decision(officer: &Officer, about: &About) -> Option<ProposedDecisio
             statement::approval(state, &context, answers, Answer::Approve, officer.person)
         };
         let signed_by = answers.approvals.keys().map(|signer| person(&signer.to_string(), &me));
-        let has_signed = answers.approvals.contains_key(&officer.person);
-        let hindrance = hindrance.map(|refusal| {
-            if has_signed {
-                "You have signed.".to_owned()
-            } else {
-                format!("You can’t sign: {}.", refusal.reason)
-            }
-        });
+        let mut hindrance = hindrance.map(|refusal| format!("You can’t sign: {}.", refusal.reason));
+        if hindrance.is_some() && answers.approvals.contains_key(&officer.person) {
+            hindrance = Some("You have signed.".to_owned());
+        }
         let sha256 = Digest::of(text.as_bytes());
+        let signed_by = signed_by.collect();
         let ending = if let Subject::Withhold(withhold) = &answers.opened.subject {
             Some(withhold.ending)
         } else {
             None
         };
-        Some(ProposedDecision {
-            id,
-            text,
-            sha256,
-            hindrance,
-            signed_by: signed_by.collect(),
-            ending,
-        })
+        Some(ProposedDecision { id, text, sha256, hindrance, signed_by, ending })
     })
 }
 
 /// Returns the payment's value at the newest signed price.
 fn worth(state: &State, payment: &WaitingPayment, now: Timestamp) -> Option<String> {
     let policy = &state.charter.in_force().ok()?.policy;
-    let valuation = policy.worth(payment.asset, payment.amount, &state.prices, now)?;
-    let currency = valuation.reference.to_string().to_uppercase();
+    let valuation =
+        policy.worth(payment.details.asset, payment.details.amount, &state.prices, now)?;
+    let currency = valuation.currency.to_string().to_uppercase();
     Some(format!("{} {currency}", value(valuation.value)))
 }
 
@@ -210,21 +199,15 @@ fn reasons(
     now: Timestamp,
 ) -> Result<Vec<ShownReason>, StoreError> {
     let topic = topic_of(&payment.about);
-    let mut records =
-        site.store.records_about(payment.client.into(), Purpose::TravelRule, topic)?;
-    records.retain(|(_, record)| record.head.kind == Kind::Reason);
-    records.sort_by_key(|(_, record)| std::cmp::Reverse(record.head.at));
-    let mut shown = Vec::new();
-    for (commitment, record) in records.iter().take(MAX_REASONS) {
-        let OfficerReason { reason, author, .. } = record.read()?;
-        shown.push(ShownReason {
-            text: reason,
-            author: person(&author.to_string(), &reader.to_string()),
-            at: time(record.head.at, now),
-            record: short_id(&commitment.to_string()),
-        });
-    }
-    Ok(shown)
+    let subject = payment.details.client.into();
+    let reasons = site.desk.store.contents(subject, Purpose::TravelRule, topic, Kind::Reason)?;
+    let show = |(commitment, at, reason): Dated<OfficerReason>| ShownReason {
+        text: reason.reason,
+        author: person(&reason.author.to_string(), &reader.to_string()),
+        at: time(at, now),
+        record: short_id(&commitment.to_string()),
+    };
+    Ok(reasons.into_iter().rev().take(MAX_REASONS).map(show).collect())
 }
 
 /// Blocks.
@@ -235,14 +218,13 @@ fn read_findings(
     now: Timestamp,
 ) -> Result<PaymentFindings, StoreError> {
     // This comes before the page, so that a crash hides no reading.
-    site.note_names(reader, &BTreeSet::from([payment.client.into()]))?;
-    let what = format!("the records of {} about {}", payment.client, payment.about);
-    let noted = Noted::Read { person: reader, what, purpose: Purpose::TravelRule };
-    note(&site.store, &site.ids, &noted, now)?;
+    site.desk.note_names(reader, &BTreeSet::from([payment.details.client.into()]))?;
+    let what = format!("the records of {} about {}", payment.details.client, payment.about);
+    site.desk.note_read(reader, what, Purpose::TravelRule)?;
     let mut similar = Vec::new();
     let mut checks = Vec::new();
     for (check, commitment) in &payment.checks {
-        let record = commitment.map(|commitment| site.store.find(commitment)).transpose()?;
+        let record = commitment.map(|commitment| site.desk.store.find(commitment)).transpose()?;
         // Cases have pages of their own, for the people who are assigned to them.
         let record = record.flatten().filter(|record| record.head.purpose != Purpose::Case);
         let content = record.map(|record| record.content).unwrap_or_default();
@@ -250,15 +232,19 @@ fn read_findings(
         let evidence = readable(&content);
         checks.push(OpenCheck { check: check.clone(), name: check_name(check), evidence });
     }
-    let addresses = &payment.outside_addresses;
-    let payee = match addresses.first().filter(|_| !payment.is_deposit()) {
-        Some(address) => site.desk().payee_name((payment.client, payment.network, address))?,
-        None => None,
+    let Payment { client, network, address, outside_addresses, .. } = &payment.details;
+    let payee = if payment.is_deposit() {
+        None
+    } else {
+        site.desk.payee_name((*client, *network, address))?
     };
     Ok(PaymentFindings {
         client: payment.client_name(site)?,
         payee,
-        listed: addresses.iter().filter_map(|address| listed_address(site, address)).collect(),
+        listed: outside_addresses
+            .iter()
+            .filter_map(|address| listed_address(site, address))
+            .collect(),
         similar_names: similar,
         checks,
         reasons: reasons(site, payment, reader, now)?,
@@ -270,9 +256,8 @@ pub(super) async fn page(
     Path(path): Path<DecisionPath>,
 ) -> Result<Response, Problem> {
     let Some(payment) = find_payment(&officer, &path.payment) else {
-        return Ok(officer
-            .page("Nothing to decide", &NothingToDecide, "To decide")
-            .into_response());
+        let page = officer.page("Nothing to decide", &NothingToDecide, "To decide");
+        return Ok(page.into_response());
     };
     let id = topic_of(&payment.about);
     let proposed = proposed_decision(&officer, &payment.about);
@@ -289,7 +274,7 @@ pub(super) async fn page(
         officer.site.run(move |site| read_findings(site, &payment_copy, reader, now)).await?;
     let usually = usual_payments(&officer.site, &payment).await;
     let tokens = officer.site.custody.read(State::tokens);
-    let addresses = payment.outside_addresses.iter();
+    let addresses = payment.details.outside_addresses.iter();
     let keys = passkeys(&officer);
     let ending = proposed.as_ref().and_then(|proposed| proposed.ending);
     let withholding = ending.map(|ending| match ending {
@@ -298,9 +283,9 @@ pub(super) async fn page(
     });
     let page = DecisionPage {
         id,
-        amount: full_amount(&tokens, payment.amount, payment.asset),
+        amount: full_amount(&tokens, payment.details.amount, payment.details.asset),
         worth: officer.site.custody.read(|state| worth(state, &payment, now)),
-        network: network_name(payment.network),
+        network: network_name(payment.details.network),
         addresses: addresses.map(|address| copyable_address(address.as_str())).collect(),
         payment,
         usually,
@@ -355,7 +340,7 @@ impl DecisionForm {
             ChosenOutcome::Surrendered => ("surrendered", self.surrender_to.trim()),
         };
         // The custody server checks the address too, but it must never get a name that was typed into this field.
-        let to = parse_address(payment.network, to);
+        let to = parse_address(payment.details.network, to);
         let to = to.map_err(|error| Failure::Address(error.to_string()))?;
         if let Some(list) = list_naming(site, &to) {
             let reason = format!(
@@ -390,16 +375,15 @@ pub(super) async fn decide(
     let evidence = payment.checks.iter().filter_map(|(_, record)| *record).collect();
     let reason = OfficerReason { reason: form.reason.clone(), author: officer.person, evidence };
     let now = officer.now;
-    let client = payment.client;
+    let client = payment.details.client;
     let topic = topic_of(&payment.about);
     let record = officer.site.run(move |site| {
         let record = Record::json(client.into(), Purpose::TravelRule, Kind::Reason, now, &reason)?;
-        site.store.add_about(topic, client, &record, now)
+        site.desk.store.add_about(topic, client, &record, now)
     });
     let record = record.await?;
     if let Some(subject) = form.subject(&officer.site, &payment, record)? {
-        let proposal = json!({ "subject": subject });
-        officer.site.custody.submit("/api/v1/proposals", &proposal).await.map_err(not_recorded)?;
+        let _answer = officer.submit("/api/v1/proposals", &json!({ "subject": subject })).await?;
     }
     Ok(Json(json!({ "to": format!("{START}/{topic}") })))
 }
@@ -421,7 +405,7 @@ pub(super) async fn pass_on_answer(
     let path = format!("/api/v1/approvals/{proposal}/relay");
     let body =
         json!({ "person": officer.person, "answer": answer, "key": key, "evidence": evidence });
-    Ok(Json(officer.site.custody.submit(&path, &body).await.map_err(not_recorded)?))
+    officer.submit(&path, &body).await
 }
 
 /// Withdraws a decision with which an officer doesn't agree. The payment goes on waiting, so one officer is enough.
@@ -431,6 +415,5 @@ pub(super) async fn take_back(
 ) -> Result<Json<Value>, Problem> {
     // The log names only this server as the one who took it back.
     tracing::info!(%proposal, officer = %officer.person, "an officer takes a proposal back");
-    let path = format!("/api/v1/approvals/{proposal}/cancel");
-    Ok(Json(officer.site.custody.submit(&path, &json!({})).await.map_err(not_recorded)?))
+    officer.submit(&format!("/api/v1/approvals/{proposal}/cancel"), &json!({})).await
 }

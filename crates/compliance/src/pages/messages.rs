@@ -4,12 +4,12 @@ use askama::Template;
 use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::rest::Problem;
+use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::SubjectId;
 use strongroom_pages::frame::Page;
 
 use super::Officer;
-use crate::travel::Question;
+use crate::{Desk, travel::Question};
 
 #[derive(Template)]
 #[template(path = "messages.html")]
@@ -22,7 +22,7 @@ struct Messages {
 #[serde(deny_unknown_fields)]
 pub(super) struct Answer {
     /// The mailbox with the messages about the payment's address.
-    place: SubjectId,
+    mailbox: SubjectId,
     /// The commitment of the inquiry.
     about: String,
     /// `yes` or `no`.
@@ -33,9 +33,9 @@ pub(super) struct Answer {
 pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
     let reader = officer.person;
     let open = officer.site.run(move |site| {
-        let mut open = site.desk().inquiries(&site.custody.log())?;
+        let mut open = site.desk.inquiries(&site.custody.log())?;
         open.retain(|question| question.answer.is_none());
-        site.note_names(reader, &open.iter().map(|question| question.place).collect())?;
+        site.desk.note_names(reader, &open.iter().map(|question| question.mailbox).collect())?;
         Ok(open)
     });
     let page = Messages { open: open.await? };
@@ -44,11 +44,10 @@ pub(super) async fn page(officer: Officer) -> Result<Page, Problem> {
 
 pub(super) async fn answer(
     officer: Officer,
-    Json(Answer { place, about, agree, reason }): Json<Answer>,
+    Json(Answer { mailbox, about, agree, reason }): Json<Answer>,
 ) -> Result<Json<Value>, Problem> {
     let reason = format!("{reason} ({})", officer.person);
-    let answer =
-        move |site: &super::Site| site.desk().answer(place, &about, agree == "yes", &reason);
-    let record = officer.site.run(answer).await?;
+    let answer = move |desk: &Desk| desk.answer(mailbox, &about, agree == "yes", &reason);
+    let record = officer.site.desk.run(answer).await.map_err(Failure::from)?;
     Ok(Json(json!({ "record": record })))
 }

@@ -10,10 +10,10 @@ mod messages;
 mod passkey;
 mod reviews;
 
-use std::{collections::BTreeSet, net::SocketAddr, path::PathBuf, sync::Arc};
+use std::{net::SocketAddr, sync::Arc};
 
 use axum::{
-    Router,
+    Json, Router,
     extract::{ConnectInfo, DefaultBodyLimit, FromRef, FromRequestParts, Request, State},
     http::{Method, Uri, request::Parts},
     middleware::{self, Next},
@@ -22,13 +22,12 @@ use axum::{
 };
 use strongroom_api::{
     caller::{Caller, Credential},
-    clock,
     config::Limits,
     failure::Failure,
     rest::{Entrance, Problem, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
-use strongroom_domain::{PersonId, Refusal, Rule, SubjectId, Timestamp, charter::Role};
+use strongroom_domain::{PersonId, Refusal, Rule, Timestamp, charter::Role};
 use strongroom_job_worker::StepError;
 use strongroom_pages::{
     assets,
@@ -38,13 +37,8 @@ use strongroom_pages::{
 
 use background::ListEntries;
 
-use crate::{
-    Custody,
-    cases::Cases,
-    journal::note_names,
-    private::{Store, StoreError},
-    travel::{Desk, Ids},
-};
+use crate::{Custody, Desk, cases::Cases, private::StoreError};
+use serde_json::Value;
 
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// Where officers begin.
@@ -62,10 +56,7 @@ const SECTIONS: &[(&str, &str)] = &[
 pub(crate) struct Site {
     pub(crate) entrance: Entrance,
     pub(crate) custody: Custody,
-    pub(crate) store: Arc<Store>,
-    pub(crate) ids: Arc<Ids>,
-    /// The compliance server's folder.
-    pub(crate) folder: PathBuf,
+    pub(crate) desk: Desk,
     /// The custody server's origin, to which requests for its pages are redirected.
     pub(crate) server: Arc<str>,
     /// The institution, as contacts elsewhere know it.
@@ -86,21 +77,7 @@ impl Site {
         work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
     ) -> Result<T, Failure> {
         let site = self.clone();
-        let result = tokio::task::spawn_blocking(move || work(&site)).await;
-        Ok(result.map_err(|error| Failure::Unavailable(error.to_string()))??)
-    }
-
-    /// Notes in the journal whose names a page shows. This comes before the page, so that a crash hides no reading.
-    fn note_names(
-        &self,
-        reader: PersonId,
-        subjects: &BTreeSet<SubjectId>,
-    ) -> Result<(), StoreError> {
-        note_names(&self.store, &self.ids, reader, subjects, clock::now())
-    }
-
-    fn desk(&self) -> Desk<'_> {
-        Desk { store: &self.store, ids: &self.ids, folder: &self.folder, now: clock::now() }
+        Ok(self.desk.run(move |_| work(&site)).await?)
     }
 }
 
@@ -149,6 +126,11 @@ impl Officer {
         Page::of_compliance(title, main, SECTIONS, here, self.person)
     }
 
+    /// Sends a request to the custody server, and returns its answer.
+    async fn submit(&self, path: &str, body: &Value) -> Result<Json<Value>, Problem> {
+        Ok(Json(self.site.custody.submit(path, body).await.map_err(not_recorded)?))
+    }
+
     /// Works with the cases that this person can see.
     async fn with_cases<T: Send + 'static>(
         &self,
@@ -156,9 +138,7 @@ impl Officer {
     ) -> Result<T, Failure> {
         let person = self.person;
         let now = self.now;
-        let work =
-            move |site: &Site| work(&Cases { store: &site.store, ids: &site.ids, person, now });
-        self.site.run(work).await
+        Ok(self.site.desk.run(move |desk| work(&Cases { desk, person, now })).await?)
     }
 }
 
@@ -181,7 +161,7 @@ pub(crate) fn router(site: Site) -> Router {
         .route("/clients/{id}", get(clients::page))
         .route("/cases", get(cases::list).post(cases::open))
         .route("/cases/{id}", get(cases::page).post(cases::add))
-        .route("/ask/{place}/{transfer}", get(ask::page).post(ask::answer))
+        .route("/ask/{mailbox}/{transfer}", get(ask::page).post(ask::answer))
         .route("/sign-in", get(|| async { Page::outside("Sign in", &SignIn { start: START }) }))
         .route("/enrol", get(|| async { Page::outside("Enrol", &Enrol::new(START)) }))
         .route("/static/{name}", get(assets::serve))
@@ -189,7 +169,7 @@ pub(crate) fn router(site: Site) -> Router {
         .fallback(redirect_to_custody_server)
         .layer(middleware::from_fn_with_state(site.clone(), authenticate))
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .layer(middleware::from_fn_with_state(Limits::default().request_seconds, time))
+        .layer(middleware::from_fn_with_state(Limits::default().request_timeout_s, time))
         .layer(middleware::from_fn(finish_pages))
         .with_state(site)
 }
@@ -213,27 +193,20 @@ async fn authenticate(
     ConnectInfo(socket): ConnectInfo<SocketAddr>,
     request: Request,
     next: Next,
-) -> Response {
+) -> Result<Response, Problem> {
     let (mut parts, body) = request.into_parts();
     let sign_in = &site.entrance.sign_in;
-    let peer = match Peer::of(socket, &parts.headers, sign_in.proxies()) {
-        Ok(peer) => peer,
-        Err(failure) => return Problem(failure).into_response(),
-    };
+    let peer = Peer::of(socket, &parts.headers, sign_in.proxies())?;
     parts.extensions.insert(peer);
-    match sign_in.by_session(&parts.headers, peer.0).await {
-        Ok(Some((current, caller))) => {
-            let is_own = [Method::GET, Method::HEAD].contains(&parts.method)
-                || sign_in.site().require_own_page(&parts.headers, &current.secret).is_ok();
-            if is_own {
-                parts.extensions.insert(current);
-                parts.extensions.insert(caller);
-            }
+    if let Some((current, caller)) = sign_in.by_session(&parts.headers, peer.0).await? {
+        let is_own = [Method::GET, Method::HEAD].contains(&parts.method)
+            || sign_in.site().require_own_page(&parts.headers, &current.secret).is_ok();
+        if is_own {
+            parts.extensions.insert(current);
+            parts.extensions.insert(caller);
         }
-        Ok(None) => {}
-        Err(failure) => return Problem(failure).into_response(),
     }
-    next.run(Request::from_parts(parts, body)).await
+    Ok(next.run(Request::from_parts(parts, body)).await)
 }
 
 async fn finish_pages(request: Request, next: Next) -> Response {

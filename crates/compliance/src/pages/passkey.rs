@@ -11,7 +11,7 @@ use strongroom_domain::{
 };
 use strongroom_pages::frame::Page;
 
-use super::{Officer, not_recorded};
+use super::Officer;
 
 #[derive(Template)]
 #[template(path = "passkey.html")]
@@ -76,6 +76,5 @@ pub(super) async fn propose(
     let passkey = json!({
         "person": person, "key": key, "credential": credential, "rp_id": rp_id, "origin": origin,
     });
-    let response = officer.site.custody.submit("/api/v1/officer-passkeys", &passkey).await;
-    Ok(Json(response.map_err(not_recorded)?))
+    officer.submit("/api/v1/officer-passkeys", &passkey).await
 }

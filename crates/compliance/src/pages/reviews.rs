@@ -12,8 +12,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_domain::{
-    Address, Amount, Asset, ClientId, DepositId, Digest, Network, State, SubjectId, Timestamp,
-    TransferId,
+    ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
     clearance::{About, Check},
     labels::Labelled,
     subjects::Purpose,
@@ -28,10 +27,10 @@ use uuid::Uuid;
 use super::{Officer, START, Site};
 use crate::{
     for_officers,
-    journal::{Noted, note},
-    open_payments, people,
+    payment::{Payment, topic_of},
+    people,
     private::{Kind, Record, StoreError},
-    screening::topic_of,
+    reviews::open_payments,
 };
 
 const PAYMENTS_PER_PAGE: usize = 50;
@@ -59,14 +58,7 @@ struct Line {
 #[derive(Clone)]
 pub(super) struct WaitingPayment {
     pub(super) about: About,
-    pub(super) client: ClientId,
-    /// What the log calls the client. It may be empty.
-    label: String,
-    pub(super) amount: Amount,
-    pub(super) asset: Asset,
-    pub(super) network: Network,
-    /// A withdrawal's destination, or a deposit's senders. Empty if they are unknown.
-    pub(super) outside_addresses: Vec<Address>,
+    pub(super) details: Payment,
     /// The checks that officers must decide, with the commitment of the evidence.
     pub(super) checks: Vec<(Check, Option<Digest>)>,
 }
@@ -78,9 +70,13 @@ impl WaitingPayment {
 
     /// The client's legal name, or else what the log calls them. The caller notes the reading. Blocks.
     pub(super) fn client_name(&self, site: &Site) -> Result<Markup, StoreError> {
-        let (known_as, _) = people(&site.store, self.client.into())?;
-        let legal_name = known_as.iter().find_map(|person| person.names.first());
-        Ok(name(legal_name.unwrap_or(&self.label), &self.client.to_string()))
+        let client = self.details.client;
+        let (known_as, _) = people(&site.desk.store, client.into())?;
+        let legal_name = known_as.iter().find_map(|person| person.names.first()).cloned();
+        let label =
+            |state: &State| state.labels.of(Labelled::Client(client)).map(ToString::to_string);
+        let shown = legal_name.or_else(|| site.custody.read(label));
+        Ok(name(&shown.unwrap_or_default(), &client.to_string()))
     }
 }
 
@@ -101,24 +97,7 @@ pub(super) fn waiting_payment(
     if checks.is_empty() {
         return None;
     }
-    let (client, amount, asset, network, outside_addresses) = match &about {
-        About::Transfer(id) => {
-            let request = state.transfers.get(id)?.request()?;
-            let intent = &request.intent;
-            let destination = vec![intent.destination.clone()];
-            (request.client?, intent.amount, intent.asset, intent.network(), destination)
-        }
-        About::Deposit(id) => {
-            let seen = state.deposits.get(id)?.seen()?;
-            let client = state.accounts.get(&seen.account)?.claim().ok()?.client;
-            let senders = seen.senders.iter().flatten().cloned().collect();
-            (client, seen.amount, seen.asset, state.network_of(seen.wallet)?, senders)
-        }
-        About::Address { .. } => return None,
-    };
-    let label = state.labels.of(Labelled::Client(client)).map(ToString::to_string);
-    let label = label.unwrap_or_default();
-    Some(WaitingPayment { about, client, label, amount, asset, network, outside_addresses, checks })
+    Some(WaitingPayment { details: Payment::of(state, &about)?, about, checks })
 }
 
 /// A check in the words of officers.
@@ -176,8 +155,8 @@ pub(super) async fn page(
         collect_page(payments, |about| waiting_payment(state, about, now))
     });
     let lines = officer.site.run(move |site| {
-        let clients = payments.iter().map(|payment| payment.client.into()).collect();
-        site.note_names(reader, &clients)?;
+        let clients = payments.iter().map(|payment| payment.details.client.into()).collect();
+        site.desk.note_names(reader, &clients)?;
         let tokens = site.custody.read(State::tokens);
         let line = |payment: &WaitingPayment| {
             let checks: Vec<_> =
@@ -186,7 +165,7 @@ pub(super) async fn page(
                 id: topic_of(&payment.about),
                 is_deposit: payment.is_deposit(),
                 client: payment.client_name(site)?,
-                amount: list_amount(&tokens, payment.amount, payment.asset),
+                amount: list_amount(&tokens, payment.details.amount, payment.details.asset),
                 checks: checks.join(", "),
             })
         };
@@ -228,15 +207,13 @@ async fn read_and_note(officer: &Officer, id: &str) -> Result<(Digest, Record), 
     let unknown = || Failure::NotFound { what: "record", id: id.to_owned() };
     let commitment: Digest = id.parse().map_err(|_| unknown())?;
     let reader = officer.person;
-    let now = officer.now;
     let record = officer.site.run(move |site| {
         // Cases have pages of their own, for the people who are assigned to them.
-        let record = site.store.find(commitment)?;
+        let record = site.desk.store.find(commitment)?;
         let record = record.filter(|record| record.head.purpose != Purpose::Case);
         if let Some(record) = &record {
             let what = format!("record {commitment} of {}", record.head.subject);
-            let noted = Noted::Read { person: reader, what, purpose: record.head.purpose };
-            note(&site.store, &site.ids, &noted, now)?;
+            site.desk.note_read(reader, what, record.head.purpose)?;
         }
         Ok(record)
     });
@@ -257,7 +234,7 @@ pub(super) async fn file(
 pub(super) async fn record(officer: Officer, Path(id): Path<String>) -> Result<Page, Problem> {
     let (commitment, record) = read_and_note(&officer, &id).await?;
     let subject = record.head.subject;
-    let client = officer.site.run(move |site| site.store.client_of(subject)).await?;
+    let client = officer.site.run(move |site| site.desk.store.client_of(subject)).await?;
     // If the subject is a client, both have the same id.
     let is_client = client == Some(ClientId(subject.0));
     let content = readable(&record.content);

@@ -19,10 +19,6 @@ pub struct Recipient<'a> {
     pub is_secret: bool,
 }
 
-fn write_failed(error: &dyn ToString) -> StoreError {
-    StoreError::Unavailable(error.to_string())
-}
-
 /// These records would show clients that somebody investigates them.
 const HIDDEN: [Kind; 2] = [Kind::Hold, Kind::Reason];
 
@@ -56,7 +52,7 @@ impl Store {
         hidden: &[Kind],
         out: &Path,
     ) -> Result<usize, StoreError> {
-        make_private_folder(out).map_err(|error| write_failed(&error))?;
+        make_private_folder(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
         let mut records = Vec::new();
         for purpose in Purpose::ALL.into_iter().filter(|purpose| *purpose != Purpose::Case) {
             let mut purpose_records = self.records(subject, purpose)?;
@@ -73,9 +69,8 @@ impl Store {
             }
         }
         let export = json!({ "subject": subject, "kept": kept, "records": records });
-        let text = serde_json::to_vec_pretty(&export).map_err(|error| write_failed(&error))?;
-        write_durably(&out.join("subject.json"), &text, Existing::Keep)
-            .map_err(|error| write_failed(&error))?;
+        let text = format!("{export:#}");
+        write_durably(&out.join("subject.json"), text.as_bytes(), Existing::Keep)?;
         Ok(records.len())
     }
 
@@ -88,7 +83,7 @@ impl Store {
         out: &Path,
         now: Timestamp,
     ) -> Result<(), StoreError> {
-        make_private_folder(out).map_err(|error| write_failed(&error))?;
+        make_private_folder(out).map_err(|error| StoreError::Unavailable(error.to_string()))?;
         for commitment in records {
             let gone = || StoreError::Refused(format!("there is no record {commitment} any more"));
             let bytes = self.bytes_of(*commitment)?.ok_or_else(gone)?;
@@ -98,20 +93,11 @@ impl Store {
                 Disclosure { to: to.to_owned(), reason: reason.to_owned(), record: *commitment };
             // Noted before the file is written. A crash in between leaves a note too many, and never one too few.
             let is_hidden = is_secret || HIDDEN.contains(&head.kind);
-            self.add(
-                client,
-                &Record::json(
-                    head.subject,
-                    if is_hidden { Purpose::Case } else { head.purpose },
-                    Kind::Disclosure,
-                    now,
-                    &disclosure,
-                )?,
-                now,
-            )?;
+            let purpose = if is_hidden { Purpose::Case } else { head.purpose };
+            let note = Record::json(head.subject, purpose, Kind::Disclosure, now, &disclosure)?;
+            self.add(client, &note, now)?;
             let path = out.join(commitment.to_string());
-            write_durably(&path, bytes.expose(), Existing::Replace)
-                .map_err(|error| write_failed(&error))?;
+            write_durably(&path, bytes.expose(), Existing::Replace)?;
         }
         Ok(())
     }
@@ -123,7 +109,6 @@ fn content(record: &Record, commitment: Digest, out: &Path) -> Result<Value, Sto
         return record.read();
     }
     let name = format!("{commitment}.document");
-    write_durably(&out.join(&name), &record.content, Existing::Replace)
-        .map_err(|error| write_failed(&error))?;
+    write_durably(&out.join(&name), &record.content, Existing::Replace)?;
     Ok(json!({ "file": name }))
 }

@@ -1,7 +1,10 @@
 //! The keys of the private store. A wrapping key in a token or Vault encrypts the table key, which encrypts one key
 //! for each subject and purpose. These encrypt the records.
 
-use super::{StoreError, tables::Tables};
+use super::{
+    StoreError,
+    tables::{Swap, Tables},
+};
 use std::collections::BTreeMap;
 use strongroom_domain::{ClientId, Date, DateError, Timestamp, subjects::Purpose};
 use strongroom_secrets::{DATA_KEY, DataKey, DisposableKeys, Secret, WrapError};
@@ -29,10 +32,12 @@ pub(super) struct TableKey {
     pub(super) key: DataKey,
 }
 
-pub(super) fn wrap_failed(error: WrapError) -> StoreError {
-    match error {
-        WrapError::Unavailable(reason) => StoreError::Unavailable(reason),
-        WrapError::Refused(reason) => StoreError::Corrupt(format!("a table key: {reason}")),
+impl From<WrapError> for StoreError {
+    fn from(error: WrapError) -> Self {
+        match error {
+            WrapError::Unavailable(reason) => Self::Unavailable(reason),
+            WrapError::Refused(reason) => Self::Corrupt(format!("a table key: {reason}")),
+        }
     }
 }
 
@@ -44,13 +49,11 @@ impl TableKey {
     ) -> Result<(Self, Vec<u8>), StoreError> {
         let name = day.to_string();
         let key = DataKey::random();
-        wrapping.create(&name).map_err(wrap_failed)?;
+        wrapping.create(&name)?;
         let wrapping_key = wrapping.key(&name);
-        let wrapped = wrapping_key.wrap(TABLE_KEY_CONTEXT, key.secret()).map_err(wrap_failed)?;
+        let wrapped = wrapping_key.wrap(TABLE_KEY_CONTEXT, key.secret())?;
         // A faulty token would lose all personal data, so the key is decrypted once before it is used.
-        if wrapping_key.unwrap_key(TABLE_KEY_CONTEXT, &wrapped).map_err(wrap_failed)?
-            != *key.secret()
-        {
+        if wrapping_key.unwrap_key(TABLE_KEY_CONTEXT, &wrapped)? != *key.secret() {
             let reason =
                 format!("{} doesn't decrypt what it has encrypted", wrapping_key.describe());
             return Err(StoreError::Unavailable(reason));
@@ -59,11 +62,8 @@ impl TableKey {
     }
 
     fn open(wrapping: &dyn DisposableKeys, day: Date, wrapped: &[u8]) -> Result<Self, StoreError> {
-        let key = wrapping
-            .key(&day.to_string())
-            .unwrap_key(TABLE_KEY_CONTEXT, wrapped)
-            .map_err(wrap_failed)?;
-        let key = DataKey::new(key);
+        let key = wrapping.key(&day.to_string()).unwrap_key(TABLE_KEY_CONTEXT, wrapped);
+        let key = DataKey::new(key?);
         let wrong = || StoreError::Corrupt(format!("the table key of {day} has a wrong length"));
         key.map(|key| Self { day, key }).ok_or_else(wrong)
     }
@@ -98,9 +98,23 @@ pub(super) struct PurposeKey {
     pub(super) key: DataKey,
 }
 
+fn changed_row(name: &str) -> StoreError {
+    StoreError::Corrupt(format!("the row {name} was changed"))
+}
+
 impl PurposeKey {
     fn new(now: Timestamp) -> Self {
         Self { id: Uuid::new_v4(), created_at: now, key: DataKey::random() }
+    }
+
+    /// Encrypts a record for the row `name`, and returns the change that adds it.
+    pub(super) fn add_record(&self, name: String, record: &Secret) -> Result<Swap, StoreError> {
+        let sealed = self.key.encrypt(name.as_bytes(), record.expose());
+        Ok(Swap::add(name, sealed.ok_or_else(|| StoreError::Refused("it is too long".to_owned()))?))
+    }
+
+    pub(super) fn open_record(&self, name: &str, sealed: &[u8]) -> Result<Secret, StoreError> {
+        self.key.decrypt(name.as_bytes(), sealed).ok_or_else(|| changed_row(name))
     }
 }
 
@@ -176,8 +190,7 @@ impl SubjectKeys {
         let (day, sealed) = day_of(row)?;
         let table_key = table_keys.iter().find(|key| key.day == day).ok_or(StoreError::Stale)?;
         let opened = table_key.key.decrypt(name.as_bytes(), sealed);
-        let wrong = || StoreError::Corrupt(format!("the row {name} was changed"));
-        opened.as_ref().and_then(Self::from_bytes).ok_or_else(wrong)
+        opened.as_ref().and_then(Self::from_bytes).ok_or_else(|| changed_row(name))
     }
 }
 

@@ -19,11 +19,15 @@ pub use record::{Disclosure, Hold, Kind, NotListed, Person, Record, RecordHead};
 pub use tables::{Row, Swap, Tables, open as open_tables};
 
 use keys::{PurposeKey, SubjectKeys, TableKey};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use serde::de::DeserializeOwned;
+use std::{
+    str::FromStr,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
 use strongroom_api::failure::Failure;
 use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, subjects::Purpose};
 use strongroom_job_worker::StepError;
-use strongroom_secrets::{DisposableKeys, Secret};
+use strongroom_secrets::{DisposableKeys, DurableFileError, Secret};
 use uuid::Uuid;
 
 /// The topic of all records that weren't filed under another one.
@@ -57,6 +61,12 @@ pub enum StoreError {
     /// Another process has changed the keys. They are read again.
     #[error("another process changes the keys of the private store")]
     Stale,
+}
+
+impl From<DurableFileError> for StoreError {
+    fn from(error: DurableFileError) -> Self {
+        Self::Unavailable(error.to_string())
+    }
 }
 
 impl From<StoreError> for StepError {
@@ -98,6 +108,9 @@ struct Inner {
 /// A subject whose data for a purpose was erased, and when, as the log says.
 pub type Erasure = (SubjectId, Purpose, Timestamp);
 
+/// A record's commitment, when it was stored, and its content.
+pub(crate) type Dated<T> = (Digest, Timestamp, T);
+
 fn key_row(subject: SubjectId) -> String {
     format!("{SUBJECT_KEYS}/{subject}")
 }
@@ -106,18 +119,9 @@ fn record_row(purpose_key: &PurposeKey, topic: Uuid, commitment: Digest) -> Stri
     format!("{RECORDS}/{}/{topic}/{commitment}", purpose_key.id)
 }
 
-/// Whose record has a commitment, and under which topic it is.
-struct CommitmentRow {
-    subject: SubjectId,
-    topic: Uuid,
-    /// The row's value, by which a change makes sure that it is still the same.
-    value: Vec<u8>,
-}
-
-impl CommitmentRow {
-    fn value(subject: SubjectId, topic: Uuid) -> Vec<u8> {
-        format!("{subject}/{topic}").into_bytes()
-    }
+/// Returns the row that says whose record has a commitment, and under which topic it is.
+fn commitment_row(commitment: Digest, subject: SubjectId, topic: Uuid) -> Row {
+    (format!("{COMMITMENTS}/{commitment}"), format!("{subject}/{topic}").into_bytes())
 }
 
 impl Store {
@@ -188,12 +192,10 @@ impl Store {
                 return Err(StoreError::Refused(reason));
             }
             let purpose_key = keys.for_purpose(purpose)?;
-            let row = record_row(purpose_key, topic, commitment);
-            let sealed = purpose_key.key.encrypt(row.as_bytes(), bytes.expose());
-            let sealed = sealed.ok_or_else(|| StoreError::Refused("it is too long".to_owned()))?;
-            changes.push(Swap::add(row, sealed));
-            let value = CommitmentRow::value(subject, topic);
-            changes.push(Swap::add(format!("{COMMITMENTS}/{commitment}"), value));
+            changes
+                .push(purpose_key.add_record(record_row(purpose_key, topic, commitment), &bytes)?);
+            let (key, value) = commitment_row(commitment, subject, topic);
+            changes.push(Swap::add(key, value));
             inner.swap(changes)
         })?;
         Ok(commitment)
@@ -205,8 +207,7 @@ impl Store {
         subject: SubjectId,
         purpose: Purpose,
     ) -> Result<Vec<(Digest, Record)>, StoreError> {
-        let records = self.with_keys(|inner| inner.decrypt_records(subject, purpose, None))?;
-        records.iter().map(|(commitment, bytes)| Ok((*commitment, read(bytes)?))).collect()
+        self.with_keys(|inner| inner.records(subject, purpose, ""))
     }
 
     /// As [`Self::records`], only those of one topic.
@@ -216,14 +217,29 @@ impl Store {
         purpose: Purpose,
         topic: Uuid,
     ) -> Result<Vec<(Digest, Record)>, StoreError> {
-        let records =
-            self.with_keys(|inner| inner.decrypt_records(subject, purpose, Some(topic)))?;
-        records.iter().map(|(commitment, bytes)| Ok((*commitment, read(bytes)?))).collect()
+        self.with_keys(|inner| inner.records(subject, purpose, &format!("/{topic}")))
+    }
+
+    /// Reads the JSON in a topic's records of one kind. The oldest is the first.
+    pub(crate) fn contents<T: DeserializeOwned>(
+        &self,
+        subject: SubjectId,
+        purpose: Purpose,
+        topic: Uuid,
+        kind: Kind,
+    ) -> Result<Vec<Dated<T>>, StoreError> {
+        let mut records = self.records_about(subject, purpose, topic)?;
+        records.retain(|(_, record)| record.head.kind == kind);
+        records.sort_by_key(|(commitment, record)| (record.head.at, *commitment));
+        records
+            .iter()
+            .map(|(commitment, record)| Ok((*commitment, record.head.at, record.read()?)))
+            .collect()
     }
 
     /// The topic of the record with this commitment. `None` if it was erased.
     pub fn topic_of(&self, commitment: Digest) -> Result<Option<Uuid>, StoreError> {
-        self.with_keys(|inner| Ok(inner.commitment_row(commitment)?.map(|row| row.topic)))
+        self.with_keys(|inner| Ok(inner.locate(commitment)?.map(|(_, topic)| topic)))
     }
 
     /// Moves a subject's records to another topic, all or none. Repeating it is harmless.
@@ -236,13 +252,10 @@ impl Store {
     ) -> Result<(), StoreError> {
         self.with_keys(|inner| {
             let Some((keys, row)) = inner.keys_of(subject)? else { return Ok(()) };
+            let purpose_key = keys.for_purpose(purpose)?;
             let mut changes = vec![Swap::keep(key_row(subject), row)];
             for commitment in records {
-                changes.extend(inner.topic_change(
-                    keys.for_purpose(purpose)?,
-                    *commitment,
-                    topic,
-                )?);
+                changes.extend(inner.topic_change(purpose_key, *commitment, topic)?);
             }
             inner.swap(changes)
         })
@@ -256,17 +269,13 @@ impl Store {
     /// The whole record, with its random bytes.
     fn bytes_of(&self, commitment: Digest) -> Result<Option<Secret>, StoreError> {
         self.with_keys(|inner| {
-            let Some(CommitmentRow { subject, topic, .. }) = inner.commitment_row(commitment)?
-            else {
-                return Ok(None);
-            };
+            let Some((subject, topic)) = inner.locate(commitment)? else { return Ok(None) };
             let Some((keys, _)) = inner.keys_of(subject)? else { return Ok(None) };
             for purpose in Purpose::ALL {
                 let purpose_key = keys.for_purpose(purpose)?;
                 let row = record_row(purpose_key, topic, commitment);
                 if let Some(sealed) = inner.tables.get(&row)? {
-                    let opened = purpose_key.key.decrypt(row.as_bytes(), &sealed);
-                    return opened.map(Some).ok_or_else(|| changed_row(&row));
+                    return purpose_key.open_record(&row, &sealed).map(Some);
                 }
             }
             Ok(None)
@@ -277,7 +286,7 @@ impl Store {
     pub fn subjects(&self, after: Option<SubjectId>) -> Result<Vec<SubjectId>, StoreError> {
         let after = after.map(key_row).unwrap_or_default();
         let rows = self.inner().tables.list(SUBJECT_KEYS, &after, ROW_BATCH)?;
-        rows.iter().map(|(name, _)| subject_in(name)).collect()
+        rows.iter().map(|(name, _)| id_in(name)).collect()
     }
 
     /// The client with whom the time to keep a subject's data is counted. `None` if nothing is known about the subject.
@@ -288,16 +297,8 @@ impl Store {
     /// Returns the subjects whose data is kept as long as the client's.
     pub fn of_client(&self, client: ClientId) -> Result<Vec<SubjectId>, StoreError> {
         let folder = format!("{CLIENT_SUBJECTS}/{client}");
-        let mut subjects = Vec::new();
-        let mut after = String::new();
-        loop {
-            let rows = self.inner().tables.list(&folder, &after, ROW_BATCH)?;
-            let Some((last, _)) = rows.last() else { return Ok(subjects) };
-            after.clone_from(last);
-            for (name, _) in &rows {
-                subjects.push(subject_in(name)?);
-            }
-        }
+        let rows = self.inner().all_rows(&folder, ROW_BATCH)?;
+        rows.iter().map(|(name, _)| id_in(name)).collect()
     }
 
     /// Whether there is a record for this purpose.
@@ -324,19 +325,15 @@ impl Store {
     }
 }
 
-fn changed_row(row: &str) -> StoreError {
-    StoreError::Corrupt(format!("the row {row} was changed"))
-}
-
 fn read(bytes: &Secret) -> Result<Record, StoreError> {
     let wrong = || StoreError::Corrupt("a record has another form".to_owned());
     Record::from_bytes(bytes.expose()).ok_or_else(wrong)
 }
 
-/// The subject at the end of a row's name.
-fn subject_in(name: &str) -> Result<SubjectId, StoreError> {
+/// Reads the subject or commitment at the end of a row's name.
+fn id_in<T: FromStr>(name: &str) -> Result<T, StoreError> {
     let id = name.rsplit('/').next().and_then(|id| id.parse().ok());
-    id.ok_or_else(|| StoreError::Corrupt(format!("the row {} names nobody", name.escape_debug())))
+    id.ok_or_else(|| StoreError::Corrupt(format!("the row {} has no id", name.escape_debug())))
 }
 
 impl Inner {
@@ -422,15 +419,13 @@ impl Inner {
         Ok((keys, vec![Swap::add(name, sealed), of_client]))
     }
 
-    fn commitment_row(&mut self, commitment: Digest) -> Result<Option<CommitmentRow>, StoreError> {
+    /// Returns whose record has a commitment, and its topic.
+    fn locate(&mut self, commitment: Digest) -> Result<Option<(SubjectId, Uuid)>, StoreError> {
         let value = self.tables.get(&format!("{COMMITMENTS}/{commitment}"))?;
         let Some(value) = value else { return Ok(None) };
         let text = std::str::from_utf8(&value).ok().and_then(|text| text.split_once('/'));
-        let ids =
-            text.and_then(|(subject, topic)| Some((subject.parse().ok()?, topic.parse().ok()?)));
-        let nobody = || StoreError::Corrupt("a record of nobody".to_owned());
-        let (subject, topic) = ids.ok_or_else(nobody)?;
-        Ok(Some(CommitmentRow { subject, topic, value }))
+        let ids = text.and_then(|(subject, topic)| subject.parse().ok().zip(topic.parse().ok()));
+        ids.map(Some).ok_or_else(|| StoreError::Corrupt("a record of nobody".to_owned()))
     }
 
     /// The changes that move a record to another topic. Empty if it is there already, or was erased.
@@ -440,46 +435,48 @@ impl Inner {
         commitment: Digest,
         topic: Uuid,
     ) -> Result<Vec<Swap>, StoreError> {
-        let row = self.commitment_row(commitment)?;
-        let Some(before) = row.filter(|row| row.topic != topic) else { return Ok(Vec::new()) };
-        let from = record_row(purpose_key, before.topic, commitment);
-        let to = record_row(purpose_key, topic, commitment);
-        let Some(sealed) = self.tables.get(&from)? else { return Ok(Vec::new()) };
-        let opened =
-            purpose_key.key.decrypt(from.as_bytes(), &sealed).ok_or_else(|| changed_row(&from))?;
-        // A ciphertext is bound to its row's name.
-        let sealed_again = purpose_key
-            .key
-            .encrypt(to.as_bytes(), opened.expose())
-            .ok_or_else(|| changed_row(&from))?;
-        let key = format!("{COMMITMENTS}/{commitment}");
-        let value = CommitmentRow::value(before.subject, topic);
-        let commitment_change = Swap { key, from: Some(before.value), to: Some(value) };
-        Ok(vec![Swap::remove((from, sealed)), Swap::add(to, sealed_again), commitment_change])
+        let place = self.locate(commitment)?.filter(|(_, old_topic)| *old_topic != topic);
+        let Some((subject, old_topic)) = place else { return Ok(Vec::new()) };
+        let old_row = record_row(purpose_key, old_topic, commitment);
+        let Some(sealed) = self.tables.get(&old_row)? else { return Ok(Vec::new()) };
+        // A ciphertext is bound to its row's name, so the record is encrypted again.
+        let bytes = purpose_key.open_record(&old_row, &sealed)?;
+        let added = purpose_key.add_record(record_row(purpose_key, topic, commitment), &bytes)?;
+        let (key, from) = commitment_row(commitment, subject, old_topic);
+        let (_, to) = commitment_row(commitment, subject, topic);
+        Ok(vec![
+            Swap::remove((old_row, sealed)),
+            added,
+            Swap { key, from: Some(from), to: Some(to) },
+        ])
     }
 
-    /// All records of a subject for a purpose, or those of one topic, decrypted.
-    fn decrypt_records(
+    /// Decrypts a subject's records for a purpose. `subfolder` is empty for all, or a slash and a topic.
+    fn records(
         &mut self,
         subject: SubjectId,
         purpose: Purpose,
-        topic: Option<Uuid>,
-    ) -> Result<Vec<(Digest, Secret)>, StoreError> {
+        subfolder: &str,
+    ) -> Result<Vec<(Digest, Record)>, StoreError> {
         let Some((keys, _)) = self.keys_of(subject)? else { return Ok(Vec::new()) };
         let purpose_key = keys.for_purpose(purpose)?;
-        let topic = topic.map(|topic| format!("/{topic}")).unwrap_or_default();
-        let folder = format!("{RECORDS}/{}{topic}", purpose_key.id);
-        let mut after = String::new();
-        let mut records = Vec::new();
+        let rows =
+            self.all_rows(&format!("{RECORDS}/{}{subfolder}", purpose_key.id), RECORD_BATCH)?;
+        let open = |(name, sealed): Row| {
+            Ok((id_in(&name)?, read(&purpose_key.open_record(&name, &sealed)?)?))
+        };
+        rows.into_iter().map(open).collect()
+    }
+
+    /// Reads a whole folder, so many rows at a time.
+    fn all_rows(&mut self, folder: &str, batch: usize) -> Result<Vec<Row>, StoreError> {
+        let mut rows: Vec<Row> = Vec::new();
         loop {
-            let rows = self.tables.list(&folder, &after, RECORD_BATCH)?;
-            let Some((last, _)) = rows.last() else { return Ok(records) };
-            after.clone_from(last);
-            for (name, sealed) in &rows {
-                let commitment = name.rsplit('/').next().and_then(|text| text.parse().ok());
-                let opened = purpose_key.key.decrypt(name.as_bytes(), sealed);
-                records.push(commitment.zip(opened).ok_or_else(|| changed_row(name))?);
+            let next = self.tables.list(folder, rows.last().map_or("", |(name, _)| name), batch)?;
+            if next.is_empty() {
+                return Ok(rows);
             }
+            rows.extend(next);
         }
     }
 

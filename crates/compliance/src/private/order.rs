@@ -3,7 +3,7 @@
 
 use super::{Hold, Kind, NotListed, Recipient, Record, Store, StoreError};
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fmt::Write as _, path::Path};
+use std::{collections::BTreeSet, path::Path};
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, Refusal, State, SubjectId, Timestamp, approval_key::Evidence,
     charter::Role, policy::Quorums, subjects::Purpose,
@@ -39,35 +39,31 @@ pub struct OrderSignature {
 impl Order {
     /// The text that each officer signs.
     pub fn text(&self, log: LogId, person: PersonId) -> String {
-        let mut text = "Strongroom order about personal data, version 1\n\n".to_owned();
-        match self {
+        let order = match self {
             Self::Hold { subject, law, until } => {
-                // Writing to a String does not fail.
-                let _ = write!(
-                    text,
-                    "KEEP          {subject}\nUntil:        {until}\nLaw:          {law:?}\n"
-                );
+                format!("KEEP          {subject}\nUntil:        {until}\nLaw:          {law:?}\n")
             }
             Self::NotListed { subject, entries } => {
-                let _ = writeln!(text, "NOT LISTED    {subject}, although the names are alike");
-                for entry in entries {
-                    let _ = writeln!(text, "Is not:       {entry:?}");
-                }
+                let lines: Vec<_> =
+                    entries.iter().map(|entry| format!("Is not:       {entry:?}\n")).collect();
+                format!("NOT LISTED    {subject}, although the names are alike\n{}", lines.concat())
             }
             Self::Disclose { records, to, reason, is_secret } => {
                 let subjects = if *is_secret { "must not be told" } else { "are told if they ask" };
-                let _ = write!(
-                    text,
+                let lines: Vec<_> =
+                    records.iter().map(|record| format!("Record:       {record}\n")).collect();
+                format!(
                     "GIVE          {} records\nTo:           {to:?}\nBecause:      {reason:?}\n\
-                     Subjects:     {subjects}\n",
-                    records.len()
-                );
-                for record in records {
-                    let _ = writeln!(text, "Record:       {record}");
-                }
+                     Subjects:     {subjects}\n{}",
+                    records.len(),
+                    lines.concat()
+                )
             }
-        }
-        text + &format!("Officer:      {person}\nLog:          {log}\n")
+        };
+        format!(
+            "Strongroom order about personal data, version 1\n\n{order}Officer:      {person}\n\
+             Log:          {log}\n"
+        )
     }
 
     /// Checks that the charter's quorum for compliance has signed.

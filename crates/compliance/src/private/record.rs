@@ -106,6 +106,17 @@ pub struct Disclosure {
 }
 
 impl Record {
+    pub fn new(
+        subject: SubjectId,
+        purpose: Purpose,
+        kind: Kind,
+        at: Timestamp,
+        content: Vec<u8>,
+    ) -> Self {
+        let head = RecordHead { subject, purpose, kind, at, file: None, machine: None };
+        Self { head, content }
+    }
+
     /// A record whose content is JSON.
     pub fn json(
         subject: SubjectId,
@@ -116,10 +127,7 @@ impl Record {
     ) -> Result<Self, StoreError> {
         let content = serde_json::to_vec(content);
         let content = content.map_err(|error| StoreError::Refused(error.to_string()))?;
-        Ok(Self {
-            head: RecordHead { subject, purpose, kind, at, file: None, machine: None },
-            content,
-        })
+        Ok(Self::new(subject, purpose, kind, at, content))
     }
 
     /// Reads the content of a record that is JSON. The error is logged, so it doesn't quote anything.

@@ -19,7 +19,7 @@
 
 use super::{
     Inner, ROW_BATCH, SUBJECT_KEYS, Store, StoreError, Swap,
-    keys::{CURRENT, SubjectKeys, TABLE_KEYS, TableKey, day_of, wrap_failed},
+    keys::{CURRENT, SubjectKeys, TABLE_KEYS, TableKey, day_of},
 };
 use strongroom_domain::{Date, Timestamp, subjects::Purpose};
 use strongroom_secrets::DisposableKeys;
@@ -146,7 +146,7 @@ impl Store {
         let mut day = destroyed_before.max(today.minus(MAX_DAYS_BACK));
         // Most days have no key, and destroying none is no error. So after a crash, all of this can be repeated.
         while day < first_kept {
-            self.wrapping.destroy(&day.to_string()).map_err(wrap_failed)?;
+            self.wrapping.destroy(&day.to_string())?;
             day = day.plus(1);
         }
         Ok(Some(first_kept))

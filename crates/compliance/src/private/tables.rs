@@ -48,16 +48,24 @@ impl Swap {
     }
 }
 
+/// The first format has no such row. A release that stores rows differently adds it, so that this one stops.
+const FORMAT_ROW: &str = "format";
+
 /// Opens the tables, and creates them in an empty database.
 pub fn open(location: &LogLocation) -> Result<Box<dyn Tables>, StoreError> {
-    match location {
-        LogLocation::Sqlite(path) => Ok(Box::new(Sqlite::open(path)?)),
-        LogLocation::Postgres(url) => Ok(Box::new(Postgres::open(url)?)),
+    let mut tables: Box<dyn Tables> = match location {
+        LogLocation::Sqlite(path) => Box::new(Sqlite::open(path)?),
+        LogLocation::Postgres(url) => Box::new(Postgres::open(url)?),
         LogLocation::Kurrent(_) => {
             let reason = "personal data can't be in KurrentDB, which forgets nothing: name a file or postgres://…";
-            Err(StoreError::Refused(reason.to_owned()))
+            return Err(StoreError::Refused(reason.to_owned()));
         }
+    };
+    if tables.get(FORMAT_ROW)?.is_some() {
+        let reason = "a newer release wrote the database of personal data: update this program";
+        return Err(StoreError::Refused(reason.to_owned()));
     }
+    Ok(tables)
 }
 
 /// The rows of a folder that follow `after` have keys between these two. In ASCII, `0` follows `/`.

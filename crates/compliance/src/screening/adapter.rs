@@ -1,9 +1,11 @@
 //! Any vendor, through a small program of the institution: it gets each [`Question`] as JSON by `POST`, and answers
 //! `{"level": "…", "categories": ["…"]}`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService, Unavailable};
+use super::{Finding, Question, ScreeningQuery, ScreeningService};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
+use strongroom_client::read_body;
+use strongroom_job_worker::StepError::{self, Unavailable};
 use strongroom_secrets::SecretText;
 
 /// A service whose answer is longer counts as unavailable.
@@ -38,7 +40,7 @@ impl ScreeningService for Adapter {
         }
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, Unavailable>> {
+    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let raw = post(&self.http, &self.url, self.token.as_ref(), question).await?;
             let answer = serde_json::from_slice::<Answer>(&raw);
@@ -65,25 +67,19 @@ pub(super) async fn post(
     url: &str,
     access_token: Option<&SecretText>,
     body: &impl Serialize,
-) -> Result<Vec<u8>, Unavailable> {
+) -> Result<Vec<u8>, StepError> {
     let host = host(url);
     let failed = |error: reqwest::Error| Unavailable(format!("{host}: {}", error.without_url()));
     let mut request = http.post(url).json(body);
     if let Some(access_token) = access_token {
         request = request.bearer_auth(access_token.expose());
     }
-    let mut response = request.send().await.map_err(failed)?;
+    let response = request.send().await.map_err(failed)?;
     if !response.status().is_success() {
         return Err(Unavailable(format!("{host} answers {}", response.status())));
     }
-    let mut bytes = Vec::new();
-    while let Some(part) = response.chunk().await.map_err(failed)? {
-        bytes.extend_from_slice(&part);
-        if bytes.len() > MAX_ANSWER_BYTES {
-            return Err(Unavailable(format!("{host} answers more than {MAX_ANSWER_BYTES} bytes")));
-        }
-    }
-    Ok(bytes)
+    let body = read_body(response, MAX_ANSWER_BYTES).await.map_err(failed)?;
+    body.ok_or_else(|| Unavailable(format!("{host} answers more than {MAX_ANSWER_BYTES} bytes")))
 }
 
 #[cfg(test)]

@@ -6,29 +6,28 @@ mod oracle;
 
 pub use adapter::Adapter;
 pub use names::ListedNames;
-pub use oracle::SanctionsOracle;
+pub use oracle::{OracleConfig, SanctionsOracle};
 
 use crate::{
-    Custody,
+    Custody, Desk,
     custody::ANSWER_VALIDITY_S,
+    names::rules,
+    payment::{Payment, changed_by, is_open, topic_of},
     people,
-    private::{GENERAL, Kind, Person, Record, RecordHead, Store, StoreError},
+    private::{Kind, Person, Record},
 };
 use futures::future::BoxFuture;
 use serde::Serialize;
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{
-    Address, ClearanceStatus, ClientId, Date, Digest, Network, State, Stream, SubjectId,
+    Address, ClearanceStatus, ClientId, Date, Digest, Network, State, SubjectId,
     charter::Role,
-    clearance::{About, Check, Clearance, Party, Verdict},
+    clearance::{About, Check, Party, Verdict},
     clearance_status,
-    deposit::DepositSeen,
     policy::{Label, ScreeningOutcome},
     subjects::Purpose,
-    transfer::Transfer,
 };
 use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
-use uuid::Uuid;
 
 /// A service that knows something about addresses, deposits or people. Each is one file.
 pub trait ScreeningService: Send + Sync {
@@ -36,8 +35,8 @@ pub trait ScreeningService: Send + Sync {
     fn name(&self) -> &str;
     /// Whether it can answer this question.
     fn knows(&self, query: &ScreeningQuery) -> bool;
-    /// Safe to repeat with the same id.
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, Unavailable>>;
+    /// Safe to repeat with the same id. A service that doesn't answer as agreed is unavailable, and is asked again.
+    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>>;
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]
@@ -81,15 +80,10 @@ pub struct Finding {
     pub raw: Vec<u8>,
 }
 
-/// The service doesn't answer, or not as agreed. It is asked again.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("{0}")]
-pub struct Unavailable(pub String);
-
 /// The job. Its items are the transfers and deposits that wait for a service.
 pub struct Screening {
     pub custody: Custody,
-    pub store: Arc<Store>,
+    pub desk: Desk,
     pub services: Vec<Box<dyn ScreeningService>>,
 }
 
@@ -101,59 +95,15 @@ struct ScreenedPayment {
 
 impl ScreenedPayment {
     fn of(state: &State, about: &About) -> Option<Self> {
-        match about {
-            About::Transfer(id) => {
-                let request = state.transfers.get(id)?.request()?;
-                let network = request.intent.network();
-                let address = request.intent.destination.clone();
-                Some(Self {
-                    client: request.client?,
-                    queries: vec![ScreeningQuery::Address { network, address }],
-                })
-            }
-            About::Deposit(id) => {
-                let seen = state.deposits.get(id)?.seen()?;
-                let client = state.accounts.get(&seen.account)?.claim().ok()?.client;
-                Some(Self {
-                    client,
-                    queries: deposit_queries(state.network_of(seen.wallet)?, seen),
-                })
-            }
-            About::Address { .. } => None,
+        let payment = Payment::of(state, about)?;
+        let network = payment.network;
+        let addresses = payment.outside_addresses.into_iter();
+        let mut queries: Vec<_> =
+            addresses.map(|address| ScreeningQuery::Address { network, address }).collect();
+        if let Some(place) = payment.place {
+            queries.push(ScreeningQuery::Deposit { network, place, to: payment.address });
         }
-    }
-}
-
-fn deposit_queries(network: Network, seen: &DepositSeen) -> Vec<ScreeningQuery> {
-    let deposit =
-        ScreeningQuery::Deposit { network, place: seen.place.clone(), to: seen.address.clone() };
-    let senders = seen.senders.iter().flatten();
-    let senders =
-        senders.map(|address| ScreeningQuery::Address { network, address: address.clone() });
-    senders.chain([deposit]).collect()
-}
-
-/// The topic of the records about a payment.
-pub const fn topic_of(about: &About) -> Uuid {
-    match about {
-        About::Transfer(id) => id.0,
-        About::Deposit(id) => id.0,
-        About::Address { .. } => GENERAL,
-    }
-}
-
-/// Whether compliance can still be asked about the transfer.
-pub(crate) const fn is_open(transfer: &Transfer) -> bool {
-    match transfer {
-        Transfer::Checking(_)
-        | Transfer::AwaitingApproval(_)
-        | Transfer::Approved(_)
-        | Transfer::Signing(_) => true,
-        Transfer::Unknown
-        | Transfer::Signed(_)
-        | Transfer::Broadcast(_)
-        | Transfer::Confirmed(_)
-        | Transfer::Closed(_) => false,
+        Some(Self { client: payment.client, queries })
     }
 }
 
@@ -163,16 +113,9 @@ impl Screening {
         let now = self.custody.now();
         let clearing = self.custody.read(|state| clearance_status(state, about, now));
         let Ok(ClearanceStatus::Waits(waits)) = clearing else { return None };
-        waits.into_iter().find_map(|(check, on)| match (check, on) {
-            (Check::Service(name), Party::Service) => Some(name),
-            (
-                Check::Service(_)
-                | Check::TravelRule
-                | Check::Ownership
-                | Check::Lists
-                | Check::Observers(_),
-                _,
-            ) => None,
+        waits.into_iter().find_map(|wait| {
+            let (Check::Service(name), Party::Service) = wait else { return None };
+            Some(name)
         })
     }
 
@@ -196,27 +139,14 @@ impl Screening {
         let today = Date::of(self.custody.now());
         for query in queries {
             let question = Question::new(about, query, today);
-            let finding = service.ask(&question).await;
-            let finding = finding.map_err(|error| StepError::Unavailable(error.to_string()))?;
-            let outcome = self.custody.read(|state| {
-                let rules = state.charter.in_force().ok()?.policy.compliance.as_ref()?;
-                Some(rules.outcome(name, &finding.level))
-            });
+            let finding = service.ask(&question).await?;
+            let outcome =
+                self.custody.read(|state| Some(rules(state)?.outcome(name, &finding.level)));
             worst = worst.max(outcome.unwrap_or(ScreeningOutcome::People));
             findings.push(finding);
         }
         // Without anything that the service can answer, people decide.
         Ok((if findings.is_empty() { ScreeningOutcome::People } else { worst }, findings))
-    }
-
-    /// Runs work that blocks, such as reading the private store, on a thread for that.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&Store) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StepError> {
-        let store = Arc::clone(&self.store);
-        let done = tokio::task::spawn_blocking(move || work(&store)).await;
-        Ok(done.map_err(|error| StepError::Unavailable(error.to_string()))??)
     }
 }
 
@@ -236,16 +166,7 @@ impl Job for Screening {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<About> {
-        match wakeup {
-            Wakeup::Entry(Stream::Transfer(id)) => vec![About::Transfer(id)],
-            Wakeup::Entry(Stream::Deposit(id)) => vec![About::Deposit(id)],
-            Wakeup::Entry(Stream::Clearance(id)) => {
-                let about =
-                    |state: &State| state.clearances.get(&id).and_then(Clearance::about).cloned();
-                self.custody.read(about).into_iter().collect()
-            }
-            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
-        }
+        self.custody.read(|state| changed_by(state, wakeup)).into_iter().collect()
     }
 
     fn dependency(&self, about: &About) -> String {
@@ -259,9 +180,8 @@ impl Job for Screening {
             let wait = Wait::new(format!("no service here is called {name}"));
             let action =
                 "add it to the compliance server's configuration, or take it out of the policy";
-            return Ok(Next::Wait(
-                wait.alarm(Role::Administrator, action).shared(name.to_string()),
-            ));
+            let wait = wait.alarm(Role::Administrator, action);
+            return Ok(Next::Wait(wait.shared(name.to_string())));
         };
         let Some(ScreenedPayment { client, mut queries }) =
             self.custody.read(|state| ScreenedPayment::of(state, about))
@@ -271,7 +191,7 @@ impl Job for Screening {
         let subject = SubjectId::from(client);
         let queries_before = queries.clone();
         let (known_as, cleared_entries) =
-            self.run_blocking(move |store| people(store, subject)).await?;
+            self.desk.run(move |desk| people(&desk.store, subject)).await?;
         let names = known_as.into_iter();
         queries.extend(names.map(|person| ScreeningQuery::Name {
             person,
@@ -279,21 +199,13 @@ impl Job for Screening {
         }));
         let (outcome, findings) = self.ask(&name, service, about, queries).await?;
         let now = self.custody.now();
-        let purpose = Purpose::TravelRule;
-        let head = RecordHead {
-            subject,
-            purpose,
-            kind: Kind::Finding,
-            at: now,
-            file: None,
-            machine: None,
-        };
         let content: Vec<_> = findings.into_iter().map(|finding| finding.raw).collect();
-        let record = Record { head, content: content.join(&b'\n') };
+        let record =
+            Record::new(subject, Purpose::TravelRule, Kind::Finding, now, content.join(&b'\n'));
         // Not under the general topic: that is read for each payment, and there will be many findings.
         let topic = topic_of(about);
         let record =
-            self.run_blocking(move |store| store.add_about(topic, client, &record, now)).await?;
+            self.desk.run(move |desk| desk.store.add_about(topic, client, &record, now)).await?;
         // After a reorganisation, another payment can be in the deposit's place. The findings aren't about that one, so
         // the next step asks again.
         let after = self.custody.read(|state| ScreenedPayment::of(state, about));

@@ -1,8 +1,9 @@
 //! Sanctions lists as a service called `names`. Its levels are `none` and `alike`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService, Unavailable};
+use super::{Finding, Question, ScreeningQuery, ScreeningService};
 use crate::NameIndex;
 use futures::future::BoxFuture;
+use strongroom_job_worker::StepError::{self, Unavailable};
 
 /// Compares the client's own names. If none is stored here, this service isn't asked, and people decide.
 pub struct ListedNames(pub NameIndex);
@@ -16,7 +17,7 @@ impl ScreeningService for ListedNames {
         matches!(query, ScreeningQuery::Name { .. })
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, Unavailable>> {
+    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Name { person, cleared_entries } = &question.about else {
                 return Err(Unavailable("it only knows names".to_owned()));
@@ -25,12 +26,9 @@ impl ScreeningService for ListedNames {
             let person = person.clone();
             let failed = |error: &dyn ToString| Unavailable(error.to_string());
             let similar = tokio::task::spawn_blocking(move || index.matches(&person)).await;
-            let similar =
+            let mut similar =
                 similar.map_err(|error| failed(&error))?.map_err(|error| failed(&error))?;
-            let similar: Vec<_> = similar
-                .into_iter()
-                .filter(|listed| !cleared_entries.contains(&listed.entry))
-                .collect();
+            similar.retain(|listed| !cleared_entries.contains(&listed.entry));
             let level = if similar.is_empty() { "none" } else { "alike" };
             Ok(Finding {
                 level: level.to_owned(),

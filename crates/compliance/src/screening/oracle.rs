@@ -1,11 +1,13 @@
 //! Chainalysis' sanctions oracle, a contract with the function `isSanctioned(address)`. Its levels are `none` and
 //! `sanctioned`.
 
-use super::{Finding, Question, ScreeningQuery, ScreeningService, Unavailable, adapter::post};
+use super::{Finding, Question, ScreeningQuery, ScreeningService, adapter::post};
 use futures::future::BoxFuture;
+use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{Address, Network};
+use strongroom_job_worker::StepError::{self, Unavailable};
 
 /// The first four bytes of the Keccak-256 of `isSanctioned(address)`.
 const SELECTOR: &str = "df592f7d";
@@ -13,8 +15,17 @@ const SELECTOR: &str = "df592f7d";
 /// Asks the institution's own nodes.
 pub struct SanctionsOracle {
     pub http: reqwest::Client,
-    /// The JSON-RPC URL of a node, and the contract's address.
-    pub networks: BTreeMap<Network, (String, Address)>,
+    pub networks: BTreeMap<Network, OracleConfig>,
+}
+
+/// `[oracle.NETWORK]` in `compliance.toml`.
+#[derive(Clone, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct OracleConfig {
+    /// The JSON-RPC URL of a node.
+    url: String,
+    /// The oracle's address.
+    contract: Address,
 }
 
 impl ScreeningService for SanctionsOracle {
@@ -26,12 +37,12 @@ impl ScreeningService for SanctionsOracle {
         matches!(query, ScreeningQuery::Address { network, .. } if self.networks.contains_key(network))
     }
 
-    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, Unavailable>> {
+    fn ask<'a>(&'a self, question: &'a Question) -> BoxFuture<'a, Result<Finding, StepError>> {
         Box::pin(async move {
             let ScreeningQuery::Address { network, address } = &question.about else {
                 return Err(Unavailable("the oracle only knows addresses".to_owned()));
             };
-            let Some((url, contract)) = self.networks.get(network) else {
+            let Some(OracleConfig { url, contract }) = self.networks.get(network) else {
                 return Err(Unavailable(format!("no oracle is known on {network}")));
             };
             let account = address.as_str().trim_start_matches("0x").to_lowercase();

@@ -15,19 +15,21 @@ use strongroom_api::{
     webhooks::WebhookConfig,
 };
 use strongroom_client::{cant_read, read_file};
-use strongroom_domain::{Address, Asset, Digest, Network, PersonId, charter::Role, policy::Label};
+use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
 use strongroom_store::LogLocation;
 
 use super::{failed, site::PagesConfig};
 use crate::{
-    Custody, NameIndex, VerifiedLog,
+    Custody, Desk, NameIndex,
+    custody::read_copy,
     observer::ObserverSettings,
-    private::{Erasure, Store, open_tables},
-    read_copy,
-    travel::{Ids, Institution, Post, TravelRuleParts, TravelRuleService},
+    private::{Store, open_tables},
+    screening::OracleConfig,
+    travel::{Institution, Post, TravelRuleService},
 };
+use strongroom_verified_log::VerifiedLog;
 
 /// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
 #[derive(Deserialize)]
@@ -42,9 +44,9 @@ pub(crate) struct Config {
     /// This server's id in the charter: a machine with the role compliance, observer, or both.
     pub(super) machine: PersonId,
     /// The directory of its key, which `strongroom key new` created.
-    pub(crate) key: PathBuf,
+    pub(super) key: PathBuf,
     /// File with the key's passphrase. Its mode must be 0600.
-    pub(crate) passphrase_file: PathBuf,
+    pub(super) passphrase_file: PathBuf,
     /// The database for personal data: a file, or postgres://user@host/database. Default: `private.db` in `data`.
     pub(super) private: Option<String>,
     /// What encrypts personal data. The program creates and destroys keys whose names begin with the one here.
@@ -79,7 +81,7 @@ pub(crate) struct Config {
     pub(super) log: Logging,
 }
 
-#[derive(Deserialize)]
+#[derive(Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ServiceConfig {
     /// As in the policy, without `service:`.
@@ -92,20 +94,10 @@ pub(super) struct ServiceConfig {
     pub(super) gets_names: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OracleConfig {
-    /// The JSON-RPC URL of a node.
-    pub(super) url: String,
-    /// The oracle's address.
-    pub(super) contract: Address,
-}
-
 impl Config {
     pub(crate) fn read(path: &Path) -> Result<Self> {
-        let wrong = |reason: String| cant_read(path, reason);
-        let text = std::fs::read_to_string(path).map_err(|error| wrong(error.to_string()))?;
-        let mut config: Self = toml::from_str(&text).map_err(|error| wrong(error.to_string()))?;
+        let mut config: Self =
+            toml::from_slice(&read_file(path)?).map_err(|error| cant_read(path, error))?;
         let folder = path.parent().unwrap_or(Path::new(""));
         let travel = config.travel_rule.as_mut();
         let travel = travel.map(|travel| [&mut travel.certificate, &mut travel.key]);
@@ -137,8 +129,7 @@ impl Config {
 
     /// The state of the verified copy of the log.
     pub(crate) fn log_copy(&self) -> Result<VerifiedLog> {
-        let log_copy = read_copy(&self.folder()?, self.genesis);
-        log_copy.map_err(failed)
+        Ok(read_copy(&self.folder()?, self.genesis)?)
     }
 
     /// As [`Self::log_copy`], for somebody who wants to read personal data. They need the role compliance, as on the
@@ -165,11 +156,13 @@ impl Config {
         Ok(stores.disposable(sealing)?)
     }
 
-    /// Opens the private store. Everything in `erased` is erased again before the first record is used, because the
-    /// database may have been restored from a backup.
-    pub(crate) fn store(&self, erased: Vec<Erasure>) -> Result<Store> {
+    /// Opens the private store. With a log, all that it says was erased is erased again before the first record is used,
+    /// because the database may have been restored from a backup. Whatever shows or gives away records must pass one.
+    pub(crate) fn desk(&self, log: Option<&VerifiedLog>) -> Result<Desk> {
+        let erased = log.map(|log| log.read(|state| state.subjects.erased().collect()));
         let tables = open_tables(&self.private()?)?;
-        Ok(Store::open(tables, self.wrapping()?, erased, clock::now()))
+        let store = Store::open(tables, self.wrapping()?, erased.unwrap_or_default(), clock::now());
+        Ok(Desk::open(store, &self.folder()?)?)
     }
 }
 
@@ -197,35 +190,25 @@ pub(crate) struct TravelConfig {
 }
 
 impl TravelConfig {
-    /// The institution's name.
-    pub(crate) fn name(&self) -> String {
-        self.name.to_string()
-    }
-
     /// Opens the service that exchanges messages with other institutions. It shares the log, the private store and the
     /// lists with the rest of the server.
-    pub(crate) fn office(
+    pub(crate) fn service(
         &self,
         custody: &Custody,
-        store: Arc<Store>,
-        names: NameIndex,
-        folder: &Path,
+        desk: &Desk,
+        names: &NameIndex,
     ) -> Result<TravelRuleService> {
-        let certificate = read_file(&self.certificate)?;
-        let tls_identity = Post::new(&certificate, &read_secret(&self.key)?);
+        let post = Post::new(&read_file(&self.certificate)?, &read_secret(&self.key)?);
         let name = self.name.clone();
-        let lei = self.lei.clone();
-        let country = self.country.clone();
-        Ok(TravelRuleService::new(TravelRuleParts {
+        Ok(TravelRuleService {
             custody: custody.clone(),
-            store,
-            names,
-            institution: Institution { name, lei, country },
+            desk: desk.clone(),
+            names: names.clone(),
+            institution: Institution { name, lei: self.lei.clone(), country: self.country.clone() },
             host: self.host.clone(),
-            post: tls_identity.map_err(failed)?,
-            ids: Ids::open(folder)?,
+            post: Arc::new(post.map_err(failed)?),
             identifiers: self.tokens.clone(),
-            folder: folder.to_owned(),
-        }))
+            inquiry_lock: Arc::default(),
+        })
     }
 }

@@ -10,7 +10,6 @@ use strongroom_api::{
     clock,
     config::NodeConfig,
     connections::stop_signal,
-    state::ServerState,
     webhooks::{Endpoint, Outbox, Webhooks},
 };
 use strongroom_client::approval_key::ApprovalKey;
@@ -18,13 +17,12 @@ use strongroom_domain::{Network, charter::Role};
 use strongroom_job_worker::Worker;
 use strongroom_node_clients::ChainNode;
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
-use strongroom_store::{LogLocation, Options};
 use tokio::{
     runtime::Runtime,
     time::{sleep, timeout},
 };
 
-use super::Config;
+use super::{Config, open_state};
 use crate::{Custody, Settings, observer};
 
 /// The folder in `data` with the open alarms and the messages to webhooks.
@@ -155,11 +153,7 @@ impl<'a> LogWatch<'a> {
         worker: &mut Worker,
     ) -> Result<(Webhooks, AlarmBoard)> {
         let folder = self.config.data.join(ALARMS_FOLDER);
-        // The location only tells `ServerState` to use SQLite, so `log.db` is never opened.
-        let location = LogLocation::Sqlite(folder.join("log.db"));
-        let file = folder.join("state.db");
-        let options = Options::default();
-        let state = ServerState::open(&location, &options, &file, Arc::clone(sealer)).await?;
+        let state = open_state(&folder, sealer).await?;
         let outbox = Outbox::open(&folder.join("webhooks.db"))?;
         let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox, state.clone());
         webhooks.start_without_events(worker);

@@ -1,6 +1,6 @@
 //! Sets up the sign-in for the compliance server's pages, and serves them. The pages are in [`crate::pages`].
 
-use std::{net::SocketAddr, path::Path, sync::Arc};
+use std::{net::SocketAddr, sync::Arc};
 
 use ipnet::IpNet;
 use serde::Deserialize;
@@ -11,18 +11,16 @@ use strongroom_api::{
     connections::Serving,
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
-    state::ServerState,
 };
 use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
-use strongroom_store::{LogLocation, Options};
 use tokio::{net::TcpListener, sync::watch};
 
+use super::{Config, failed, open_state};
 use crate::{
-    Custody, Intake,
+    Custody, Desk, Intake,
     pages::{Site, router},
-    private::Store,
-    travel::Ids,
 };
+use anyhow::Result;
 
 /// An empty file in the data directory, which shows that the pages have been served. It is outside the folder with the
 /// accounts, so that the server notices if that folder is lost.
@@ -47,66 +45,44 @@ impl Default for PagesConfig {
     }
 }
 
-/// What the pages share with the rest of the compliance server.
-#[derive(Clone, Copy)]
-pub(crate) struct SiteParts<'a> {
-    pub(crate) data: &'a Path,
-    pub(crate) passphrase: &'a Secret,
-    pub(crate) custody: &'a Custody,
-    pub(crate) store: &'a Arc<Store>,
-    /// The custody server's origin.
-    pub(crate) server: &'a str,
-    /// The institution's name.
-    pub(crate) name: &'a str,
-}
-
-impl PagesConfig {
-    /// Opens the accounts of the people who can sign in here. The charter says who they are.
-    pub(crate) async fn open(&self, parts: SiteParts<'_>) -> Result<Site, String> {
-        let SiteParts { data, passphrase, custody, store, server, name } = parts;
-        let failed = |error: &dyn ToString| error.to_string();
-        let folder = data.join("sign-in");
-        let sealer = Sealer::open_or_create(&folder, passphrase);
-        let sealer = Arc::new(sealer.map_err(|error| failed(&error))?);
-        let config = SignInConfig {
-            origin: self.origin.clone(),
-            trusted_proxies: self.trusted_proxies.clone(),
-        };
-        // The location only tells `ServerState` to use SQLite. This server writes no log, so `log.db` is never opened.
-        let location = LogLocation::Sqlite(folder.join("log.db"));
-        let file = folder.join("state.db");
-        let options = Options::default();
-        let state = ServerState::open(&location, &options, &file, Arc::clone(&sealer)).await;
-        let state = state.map_err(|error| failed(&error))?;
-        let log = custody.log();
-        let served_mark = data.join(SERVED_MARK);
-        let parts = SignInParts {
-            program: Program::Compliance,
-            state,
-            sealer,
-            charter: CharterFacts::new(move |see| log.read(see)),
-            clock: Arc::new(clock::now),
-            // If the accounts are lost, so is the list of used invitations. Then `SignIn` ends all invitations.
-            has_served: served_mark.try_exists().map_err(|error| failed(&error))?,
-        };
-        let sign_in = SignIn::open(&config, self.listen, parts).await;
-        let sign_in = Arc::new(sign_in.map_err(|error| failed(&error))?);
-        // Written after the state was first used, so that a crash in the first start ends no invitations.
-        write_durably(&served_mark, b"", Existing::Replace).map_err(|error| failed(&error))?;
-        // Browsers send a host's cookies to all its ports, so each server would get the other one's sessions.
-        sign_in.site().require_other_host(server).map_err(|error| failed(&error))?;
-        let rates = Arc::new(RateLimits::new(&Limits::default()));
-        Ok(Site {
-            entrance: Entrance { sign_in, rates },
-            custody: custody.clone(),
-            store: Arc::clone(store),
-            ids: Arc::new(Ids::open(data).map_err(|error| failed(&error))?),
-            folder: data.to_owned(),
-            server: server.trim_end_matches('/').into(),
-            name: name.into(),
-            list_entries: Arc::default(),
-        })
-    }
+/// Opens the accounts of the people who can sign in here. The charter says who they are.
+pub(super) async fn open(
+    config: &Config,
+    passphrase: Secret,
+    custody: Custody,
+    desk: Desk,
+) -> Result<Site> {
+    let folder = config.data.join("sign-in");
+    let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase)?);
+    let state = open_state(&folder, &sealer).await?;
+    let log = custody.log();
+    let served_mark = config.data.join(SERVED_MARK);
+    let parts = SignInParts {
+        program: Program::Compliance,
+        state,
+        sealer,
+        charter: CharterFacts::new(move |see| log.read(see)),
+        clock: Arc::new(clock::now),
+        // If the accounts are lost, so is the list of used invitations. Then `SignIn` ends all invitations.
+        has_served: served_mark.try_exists()?,
+    };
+    let PagesConfig { listen, origin, trusted_proxies } = config.pages.clone();
+    let sign_in = SignIn::open(&SignInConfig { origin, trusted_proxies }, listen, parts).await;
+    let sign_in = Arc::new(sign_in.map_err(failed)?);
+    // Written after the state was first used, so that a crash in the first start ends no invitations.
+    write_durably(&served_mark, b"", Existing::Replace)?;
+    // Browsers send a host's cookies to all its ports, so each server would get the other one's sessions.
+    sign_in.site().require_other_host(&config.server).map_err(failed)?;
+    let rates = Arc::new(RateLimits::new(&Limits::default()));
+    let name = config.travel_rule.as_ref().map(|travel| travel.name.to_string());
+    Ok(Site {
+        entrance: Entrance { sign_in, rates },
+        custody,
+        desk,
+        server: config.server.trim_end_matches('/').into(),
+        name: name.unwrap_or_default().into(),
+        list_entries: Arc::default(),
+    })
 }
 
 /// Serves the pages and the requests of machines until `stop` is true.

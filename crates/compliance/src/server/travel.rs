@@ -25,7 +25,7 @@ use tokio::{
 };
 use tokio_rustls::TlsAcceptor;
 
-use crate::travel::{Answer, Task, TravelRuleService, VERSION, key_of};
+use crate::travel::{Answer, Institution, Task, TravelRuleService, VERSION, key_of};
 
 /// The longest message, in bytes.
 const MAX_MESSAGE_BYTES: usize = 256 * 1024;
@@ -50,9 +50,9 @@ pub async fn serve(
     stop: watch::Receiver<bool>,
 ) -> Result<(), String> {
     let limits = Limits::default();
-    let tls = office.post().listening().map_err(|error| error.to_string())?;
+    let tls = office.post.listening().map_err(|error| error.to_string())?;
     let server = Arc::new(TravelServer { office, rates: RateLimits::new(&limits), tasks });
-    let in_time = middleware::from_fn_with_state(limits.request_seconds, time);
+    let in_time = middleware::from_fn_with_state(limits.request_timeout_s, time);
     let router = Router::new().fallback(take).layer(in_time).with_state(server);
     let (_routes, router) = watch::channel(router);
     let tls = Some(TlsAcceptor::from(tls));
@@ -101,7 +101,7 @@ impl TravelServer {
             return StatusCode::UNAUTHORIZED.into_response();
         };
         // Anybody can create keys, so only admitted institutions are counted by theirs, and others by their IP address.
-        let counted = if self.office.knows(&tls_key) {
+        let counted = if self.office.counterparty(tls_key).is_some() {
             self.rates.message(tls_key)
         } else {
             self.rates.failed(peer.ip())
@@ -110,9 +110,8 @@ impl TravelServer {
             return StatusCode::TOO_MANY_REQUESTS.into_response();
         }
         if request.method() == Method::GET && request.uri().path() == "/identity" {
-            let institution = self.office.institution();
-            return Json(json!({ "name": institution.name, "lei": institution.lei }))
-                .into_response();
+            let Institution { name, lei, .. } = &self.office.institution;
+            return Json(json!({ "name": name, "lei": lei })).into_response();
         }
         if request.method() != Method::POST {
             return StatusCode::METHOD_NOT_ALLOWED.into_response();

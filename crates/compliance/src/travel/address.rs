@@ -33,11 +33,8 @@ pub struct TravelAddress {
 /// The first bytes of a double SHA-256, as in a Bitcoin address (BIP 13), but without a version before the data.
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
     let digest = Digest::of(Digest::of(bytes).as_bytes());
-    let mut sum = [0; CHECKSUM_BYTES];
-    for (to, from) in sum.iter_mut().zip(digest.0) {
-        *to = from;
-    }
-    sum
+    let [first, second, third, fourth, ..] = digest.0;
+    [first, second, third, fourth]
 }
 
 impl std::fmt::Display for TravelAddress {
@@ -56,12 +53,8 @@ impl std::str::FromStr for TravelAddress {
         // Decoding takes quadratic time, so long texts are refused before.
         let encoded = text.strip_prefix(SCHEME).filter(|rest| rest.len() <= 1_000);
         let bytes = bs58::decode(encoded.ok_or_else(wrong)?).into_vec().map_err(|_| wrong())?;
-        let (url, _) = bytes
-            .len()
-            .checked_sub(CHECKSUM_BYTES)
-            .and_then(|length| bytes.split_at_checked(length))
-            .filter(|(url, sum)| checksum(url) == *sum)
-            .ok_or_else(wrong)?;
+        let parts = bytes.split_last_chunk().filter(|(url, sum)| checksum(url) == **sum);
+        let (url, _) = parts.ok_or_else(wrong)?;
         let url = std::str::from_utf8(url).ok().and_then(|url| url.strip_suffix(QUERY));
         let url = url.ok_or_else(wrong)?;
         let (host, path) = url.split_at(url.find('/').unwrap_or(url.len()));
@@ -79,7 +72,7 @@ impl std::str::FromStr for TravelAddress {
 pub struct Ids(Secret);
 
 /// The file with the secret. Whoever restores the server needs it, because clients have passed addresses on.
-const SECRET_FILE: &str = "travel-ids";
+const SECRET_FILE: &str = "mailbox-secret";
 const SECRET_BYTES: usize = 32;
 
 impl Ids {
@@ -107,10 +100,7 @@ impl Ids {
             }
             mac.finalize().into_bytes()
         });
-        let mut bytes = [0; 16];
-        for (to, from) in bytes.iter_mut().zip(digest.into_iter().flatten()) {
-            *to = from;
-        }
+        let bytes = digest.and_then(|digest| digest.first_chunk().copied()).unwrap_or_default();
         SubjectId(uuid::Builder::from_custom_bytes(bytes).into_uuid())
     }
 

@@ -5,18 +5,16 @@
 //! another one.
 
 use super::{
-    Message, Payment, Received, StoredMessage, TravelRuleService,
+    Message, Received, StoredMessage, TravelRuleService,
     inbox::inquiries,
-    transfers::sent_messages,
+    transfers::{messages_from, sent_messages},
     trp::{Identifiers, TrpMessage, is_amount, is_asset},
 };
-use crate::private::GENERAL;
-use std::collections::BTreeSet;
+use crate::{payment::Payment, private::GENERAL};
 use strongroom_domain::{
-    Address, ClearanceStatus, DepositId, Digest, Timestamp,
+    DepositId, Digest, Timestamp,
     clearance::{About, Check, Party, Proof, Verdict},
-    clearance_status,
-    deposit::{Deposit, DepositSeen},
+    deposit::Deposit,
     subjects::Purpose,
 };
 use strongroom_job_worker::{Next, StepError};
@@ -39,49 +37,38 @@ enum Origin {
 }
 
 impl TravelRuleService {
-    /// Returns what the log says about a deposit that isn't credited.
-    fn payment_of(&self, id: DepositId) -> Option<(Payment, DepositSeen)> {
-        self.parts.custody.read(|state| {
+    /// Returns a deposit that isn't credited, and its asset's decimals.
+    fn incoming(&self, id: DepositId) -> Option<(Payment, u8)> {
+        self.custody.read(|state| {
             let (Deposit::Confirming(seen) | Deposit::Checking { seen, .. }) =
                 state.deposits.get(&id)?
             else {
                 return None;
             };
-            let payment = Payment {
-                client: state.accounts.get(&seen.account)?.claim().ok()?.client,
-                network: state.network_of(seen.wallet)?,
-                address: seen.address.clone(),
-                asset: seen.asset,
-                amount: seen.amount,
-                decimals: state.tokens().decimals(seen.asset)?,
-            };
-            Some((payment, (**seen).clone()))
+            Payment::of(state, &About::Deposit(id)).zip(state.tokens().decimals(seen.asset))
         })
     }
 
     /// Does the next step for a deposit that compliance checks.
     pub(super) async fn deposit(&self, id: DepositId) -> Result<Next, StepError> {
-        let Some((payment, seen)) = self.payment_of(id) else { return Ok(Next::Done) };
-        let senders = seen.senders.clone().unwrap_or_default();
+        let Some((payment, decimals)) = self.incoming(id) else { return Ok(Next::Done) };
         // Also if the policy demands no check of this deposit, because it can be the test payment that proves whose the
         // sender's address is.
-        let (is_own, next) = self.check_senders(id, &payment, &senders).await?;
+        let (is_own, next) = self.check_senders(id, &payment).await?;
         if next == Next::Continue {
             return Ok(next);
         }
         let about = About::Deposit(id);
-        let now = self.now();
-        let clearing = self.parts.custody.read(|state| clearance_status(state, &about, now));
-        let Ok(ClearanceStatus::Waits(waits)) = clearing else { return Ok(Next::Done) };
-        let mailbox = self.parts.ids.payers(payment.network, &payment.address);
+        let checks = self.open_checks(&about);
+        if checks.is_empty() {
+            return Ok(Next::Done);
+        }
+        let mailbox = self.desk.ids.payers(payment.network, &payment.address);
         let messages = self.messages_about(mailbox, id.to_string()).await?;
-        let reported = origin(&messages, &payment, &seen.place, &self.parts.identifiers);
+        let reported = origin(&messages, &payment, decimals, &self.identifiers);
         let origin = if reported == Origin::Unknown && is_own { Origin::Own } else { reported };
         let mut next = Next::Done;
-        for check in [Check::TravelRule, Check::Ownership] {
-            if !waits.contains_key(&check) {
-                continue;
-            }
+        for check in checks {
             let (verdict, record) = match (origin, &check) {
                 (Origin::Reported(inquiry), _) => {
                     if !self.match_with(id, &payment, inquiry).await? {
@@ -123,15 +110,15 @@ impl TravelRuleService {
         inquiry: Digest,
     ) -> Result<bool, StepError> {
         let _inquiry_guard = self.inquiry_lock.lock().await;
-        let topic = self.run_blocking(move |parts| parts.store.topic_of(inquiry)).await?;
+        let topic = self.desk.run(move |desk| desk.store.topic_of(inquiry)).await?;
         if topic != Some(GENERAL) {
             return Ok(topic == Some(deposit.0));
         }
-        let mailbox = self.parts.ids.payers(payment.network, &payment.address);
+        let mailbox = self.desk.ids.payers(payment.network, &payment.address);
         let messages = self.messages_about(mailbox, String::new()).await?;
         let number = |message: &Message| {
             let Message::Received(Received { tls_key, request, .. }) = message else { return None };
-            Some(self.parts.ids.inquiry(tls_key, request))
+            Some(self.desk.ids.inquiry(tls_key, request))
         };
         let received = messages.iter().find(|(record, _, _)| *record == inquiry);
         let Some(inquiry_number) = received.and_then(|(_, _, message)| number(message)) else {
@@ -148,8 +135,7 @@ impl TravelRuleService {
         self.note(payment.client, mailbox, Message::Matched { inquiry: inquiry_number, deposit })
             .await?;
         let purpose = Purpose::TravelRule;
-        self.run_blocking(move |parts| parts.store.file(mailbox, purpose, &related, deposit.0))
-            .await?;
+        self.desk.run(move |desk| desk.store.file(mailbox, purpose, &related, deposit.0)).await?;
         Ok(true)
     }
 
@@ -158,8 +144,8 @@ impl TravelRuleService {
         &self,
         id: DepositId,
         payment: &Payment,
-        senders: &BTreeSet<Address>,
     ) -> Result<(bool, Next), StepError> {
+        let senders = &payment.outside_addresses;
         if senders.is_empty() || senders.len() > MAX_SENDERS {
             return Ok((false, Next::Done));
         }
@@ -169,13 +155,11 @@ impl TravelRuleService {
             let network = payment.network;
             let about = About::Address { network, address: sender.clone(), client };
             let now = self.now();
-            let newest = self.newest(&about, &Check::Ownership);
-            // A proof of any age counts until it expires.
-            if newest.is_some_and(|newest| newest.clears(u64::MAX, now)) {
+            if self.valid_proof(&about).is_some() {
                 continue;
             }
             are_own = false;
-            let mailbox = self.parts.ids.payee(client, network, sender);
+            let mailbox = self.desk.ids.payee(client, network, sender);
             let messages = self.messages_about(mailbox, String::new()).await?;
             if senders.len() == 1
                 && is_test_payment(&messages, payment, now)
@@ -186,8 +170,7 @@ impl TravelRuleService {
                 return Ok((false, Next::Continue));
             }
             if messages.iter().any(|(_, _, message)| matches!(message, Message::Proven(_))) {
-                let payment_to_sender = Payment { address: sender.clone(), ..payment.clone() };
-                let next = self.record_proof(&payment_to_sender, &messages).await?;
+                let next = self.record_proof(about, &messages).await?;
                 if next == Next::Continue {
                     return Ok((false, next));
                 }
@@ -223,9 +206,10 @@ fn transaction_id(transaction: &str) -> &str {
 fn origin(
     messages: &[StoredMessage],
     payment: &Payment,
-    deposit_place: &str,
+    decimals: u8,
     identifiers: &Identifiers,
 ) -> Origin {
+    let deposit_transaction = transaction_id(payment.place.as_deref().unwrap_or_default());
     let mut by_amount = Origin::Unknown;
     for (record, tls_key, inquiry) in inquiries(messages) {
         let about = record.to_string();
@@ -235,17 +219,14 @@ fn origin(
             continue;
         }
         let is_same = is_asset(&inquiry.asset, payment.asset, identifiers)
-            && is_amount(&inquiry.amount, payment.amount, payment.decimals);
+            && is_amount(&inquiry.amount, payment.amount, decimals);
         // A payment can be replaced, so the last transaction counts.
-        let transactions = super::transfers::messages_from(messages, tls_key, &about).filter_map(
-            |(_, message)| {
-                if let TrpMessage::Paid(transaction) = message { Some(transaction) } else { None }
-            },
-        );
+        let transactions = messages_from(messages, tls_key, &about).filter_map(|(_, message)| {
+            if let TrpMessage::Paid(transaction) = message { Some(transaction) } else { None }
+        });
         match transactions.last() {
             Some(transaction)
-                if transaction_id(&transaction)
-                    .eq_ignore_ascii_case(transaction_id(deposit_place)) =>
+                if transaction_id(&transaction).eq_ignore_ascii_case(deposit_transaction) =>
             {
                 return if is_same { Origin::Reported(record) } else { Origin::Mismatch(record) };
             }

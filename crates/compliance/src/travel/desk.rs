@@ -1,47 +1,43 @@
 //! What clients, officers and contacts say about payments, for commands and pages. Everything here blocks.
 
 use super::{
-    Holder, Ids, Message, Payee, Payment, StoredMessage, TASKS, Task, TravelAddress,
+    Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,
     inbox::{about_address, inquiries},
-    ivms101, messages_about, note,
+    ivms101,
     transfers::{answer_of_people, payee, sent_messages},
 };
 use crate::{
+    Desk,
+    payment::{Payment, is_open},
     people,
     private::{Person, Store, StoreError},
 };
 use rand::{Rng as _, rngs::OsRng};
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use serde_json::Value;
-use std::{fs, path::Path};
+use strongroom_api::clock;
 use strongroom_chains::{least_payment, messages};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
-    clearance::Proof, policy::Label, statement,
+    clearance::{About, Proof},
+    policy::Label,
+    statement,
 };
+use strongroom_verified_log::VerifiedLog;
 use uuid::Uuid;
 
 /// For how long a client can sign a text, in seconds.
 const CHALLENGE_VALID_S: u64 = 86_400;
-
-/// Reads mailboxes, and adds messages to them. Works beside the running server.
-pub struct Desk<'a> {
-    pub store: &'a Store,
-    pub ids: &'a Ids,
-    /// This server's folder.
-    pub folder: &'a Path,
-    pub now: Timestamp,
-}
 
 /// A client, and an address that the client pays. For [`Desk::travel_address`] it is one of ours, at which the client
 /// is paid.
 pub type Paid<'a> = (ClientId, Network, &'a Address);
 
 /// What another institution or its contact is asked, or asks.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Question {
     /// The mailbox with the messages about it.
-    pub place: SubjectId,
+    pub mailbox: SubjectId,
     /// The id of our transfer, or the commitment of the other institution's inquiry.
     pub about: String,
     /// The institution that asks. `None`: compliance officers have not admitted it.
@@ -105,45 +101,50 @@ impl PayeeRequest {
     }
 }
 
-impl Desk<'_> {
+impl Desk {
     fn mailbox(&self, (client, network, address): Paid<'_>) -> SubjectId {
         self.ids.payee(client, network, address)
     }
 
-    fn note(&self, paid: Paid<'_>, message: &Message) -> Result<Digest, StoreError> {
+    fn add_about_payee(&self, paid: Paid<'_>, message: &Message) -> Result<Digest, StoreError> {
         let (client, ..) = paid;
-        note(self.store, client, self.mailbox(paid), message, self.now)
+        self.add_message(client, self.mailbox(paid), message)
     }
 
     /// Stores who is behind an address that a client pays. It counts for all later transfers there.
     pub fn name(&self, client: ClientId, payee: Payee) -> Result<Digest, StoreError> {
         let network = payee.network;
         let address = payee.address.clone();
-        self.note((client, network, &address), &Message::Payee(payee))
+        self.add_about_payee((client, network, &address), &Message::Payee(payee))
     }
 
     /// The legal name of whoever is behind an address that a client pays, if anybody has said so.
     pub(crate) fn payee_name(&self, paid: Paid<'_>) -> Result<Option<String>, StoreError> {
-        let messages = messages_about(self.store, self.mailbox(paid), "")?;
+        let messages = self.messages_about(self.mailbox(paid), "")?;
         Ok(payee(&messages).and_then(|(_, named)| named.person.names.first().cloned()))
     }
 
     /// Returns the text that a client must sign with the address's key within a day.
     pub fn challenge(&self, paid: Paid<'_>) -> Result<String, StoreError> {
         let nonce = Uuid::new_v4();
-        self.note(paid, &Message::Challenge { nonce })?;
+        let commitment = self.add_about_payee(paid, &Message::Challenge { nonce })?;
+        // The text names the record's time, because `prove` builds it again from the record.
+        let Some(record) = self.store.find(commitment)? else {
+            return refuse("the client was erased");
+        };
         let (client, network, address) = paid;
-        Ok(statement::ownership(client, network, address, self.now, nonce))
+        Ok(statement::ownership(client, network, address, record.head.at, nonce))
     }
 
     /// Takes the signature of a client over the newest text. The running server has it recorded within a minute.
     pub fn prove(&self, paid: Paid<'_>, signature: &str) -> Result<Digest, StoreError> {
-        let earlier_messages = messages_about(self.store, self.mailbox(paid), "")?;
+        let earlier_messages = self.messages_about(self.mailbox(paid), "")?;
         let newest = earlier_messages.iter().rev().find_map(|(_, at, message)| {
             let Message::Challenge { nonce } = message else { return None };
             Some((*at, *nonce))
         });
-        let in_time = |(at, _): &(Timestamp, Uuid)| self.now < at.plus_seconds(CHALLENGE_VALID_S);
+        let in_time =
+            |(at, _): &(Timestamp, Uuid)| clock::now() < at.plus_seconds(CHALLENGE_VALID_S);
         let Some((at, nonce)) = newest.filter(in_time) else {
             return refuse(
                 "there is no text of the last 24 hours for this client and address: ask for one, and sign \
@@ -162,7 +163,7 @@ impl Desk<'_> {
             ));
         }
         let signature = signature.to_owned();
-        self.note(paid, &Message::Proven(Proof::Message { at, nonce, signature }))
+        self.add_about_payee(paid, &Message::Proven(Proof::Message { at, nonce, signature }))
     }
 
     /// Returns what a client must pay from the address within an hour, to an address of theirs here.
@@ -185,7 +186,7 @@ impl Desk<'_> {
         let random_digits = u128::from(OsRng.gen_range(1_u16..10_000));
         let random_units = random_digits.saturating_mul(ten_to(decimals.saturating_sub(8)));
         let amount = Amount::new(base.saturating_add(random_units));
-        self.note(paid, &Message::TestPayment { asset, amount })?;
+        self.add_about_payee(paid, &Message::TestPayment { asset, amount })?;
         Ok(amount)
     }
 
@@ -196,64 +197,22 @@ impl Desk<'_> {
         host: &str,
     ) -> Result<TravelAddress, StoreError> {
         let mailbox = self.ids.payers(network, address);
-        if about_address(&messages_about(self.store, mailbox, "")?).is_none() {
-            let message = Message::Place { network, address: address.clone() };
-            note(self.store, client, mailbox, &message, self.now)?;
+        if about_address(&self.messages_about(mailbox, "")?).is_none() {
+            let message = Message::OwnAddress { network, address: address.clone() };
+            self.add_message(client, mailbox, &message)?;
         }
         Ok(TravelAddress { host: host.to_owned(), path: format!("/{mailbox}") })
     }
 
     /// The inquiries of other institutions that nobody has answered.
-    pub fn inquiries(&self, log: &crate::VerifiedLog) -> Result<Vec<Question>, StoreError> {
-        let files = fs::read_dir(self.folder.join(TASKS)).into_iter().flatten().flatten();
-        let tasks = files.filter_map(|file| file.file_name().to_str()?.parse::<Task>().ok());
+    pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
-        for task in tasks {
+        for task in self.tray(TASKS).items() {
             let Task::Inquiries(mailbox) = task else { continue };
-            let messages = messages_about(self.store, mailbox, "")?;
-            questions.extend(self.open_questions(mailbox, &messages, log));
+            let messages = self.messages_about(mailbox, "")?;
+            questions.extend(open_questions(mailbox, &messages, log));
         }
         Ok(questions)
-    }
-
-    fn open_questions(
-        &self,
-        mailbox: SubjectId,
-        messages: &[StoredMessage],
-        log: &crate::VerifiedLog,
-    ) -> Vec<Question> {
-        let Some((network, address)) = about_address(messages) else { return Vec::new() };
-        let question = |(record, tls_key, inquiry): (Digest, Digest, super::trp::Inquiry)| {
-            let about = record.to_string();
-            if sent_messages(messages, &about).next().is_some() {
-                return None;
-            }
-            let identities = ivms101::read(&inquiry.identities).ok();
-            let names_of =
-                |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
-            let (payers, beneficiaries) = identities
-                .map(|identities| {
-                    (names_of(identities.originators), names_of(identities.beneficiaries))
-                })
-                .unwrap_or_default();
-            let institution = log.read(|state| {
-                let counterparty = state.counterparties.of_key(&tls_key, self.now);
-                counterparty.map(|counterparty| counterparty.name.clone())
-            });
-            Some(Question {
-                place: mailbox,
-                answer: answer_of_people(messages, &about).map(|(_, approve)| approve),
-                about,
-                institution,
-                tls_key: Some(tls_key),
-                payers,
-                payees: beneficiaries,
-                amount: format!("{} {}", inquiry.amount, without_punctuation(&inquiry.asset)),
-                address: address.clone(),
-                network,
-            })
-        };
-        inquiries(messages).into_iter().filter_map(question).collect()
     }
 
     /// Records what an officer answers to an inquiry, or a contact to ours. The first answer counts.
@@ -264,7 +223,7 @@ impl Desk<'_> {
         approve: bool,
         reason: &str,
     ) -> Result<Digest, StoreError> {
-        let messages = messages_about(self.store, mailbox, about)?;
+        let messages = self.messages_about(mailbox, about)?;
         if answer_of_people(&messages, about).is_some() {
             return refuse("this was answered already");
         }
@@ -273,54 +232,47 @@ impl Desk<'_> {
         };
         let about = about.to_owned();
         let reason = reason.to_owned();
-        note(self.store, client, mailbox, &Message::Answered { about, approve, reason }, self.now)
+        self.add_message(client, mailbox, &Message::Answered { about, approve, reason })
     }
 
     /// What a contact at an institution without the protocol reads about a transfer. `None`: nobody asks them.
     pub fn contact_question(
         &self,
-        log: &crate::VerifiedLog,
+        log: &VerifiedLog,
         mailbox: SubjectId,
         transfer: TransferId,
     ) -> Result<Option<Question>, StoreError> {
-        let payment = log.read(|state| payment(state, transfer));
-        let Some(payment) = payment else { return Ok(None) };
+        let payment = log.read(|state| open_transfer(state, transfer));
+        let Some((payment, decimals)) = payment else { return Ok(None) };
         let network = payment.network;
         let address = payment.address.clone();
         if self.mailbox((payment.client, network, &address)) != mailbox {
             return Ok(None);
         }
         let about = transfer.to_string();
-        let messages = messages_about(self.store, mailbox, &about)?;
+        let messages = self.messages_about(mailbox, &about)?;
         let Some((_, Payee { person, holder: Holder::Contact(_), .. })) = payee(&messages) else {
             return Ok(None);
         };
-        let (payers, _) = people(self.store, payment.client.into())?;
+        let (payers, _) = people(&self.store, payment.client.into())?;
+        let amount = payment.amount.with_decimals(decimals);
         Ok(Some(Question {
-            place: mailbox,
+            mailbox,
             answer: answer_of_people(&messages, &about).map(|(_, approve)| approve),
             about,
             institution: None,
             tls_key: None,
             payers: payers.into_iter().flat_map(|person| person.names).collect(),
             payees: person.names,
-            amount: format!(
-                "{} {}",
-                payment.amount.with_decimals(payment.decimals),
-                payment.asset.symbol()
-            ),
+            amount: format!("{amount} {}", payment.asset.symbol()),
             address,
             network,
         }))
     }
 
     /// Where the contact for a transfer finds the question.
-    pub fn link(
-        &self,
-        log: &crate::VerifiedLog,
-        transfer: TransferId,
-    ) -> Result<String, StoreError> {
-        let Some(payment) = log.read(|state| payment(state, transfer)) else {
+    pub fn link(&self, log: &VerifiedLog, transfer: TransferId) -> Result<String, StoreError> {
+        let Some((payment, _)) = log.read(|state| open_transfer(state, transfer)) else {
             return refuse("no such transfer waits for compliance");
         };
         let mailbox = self.mailbox((payment.client, payment.network, &payment.address));
@@ -331,6 +283,45 @@ impl Desk<'_> {
     }
 }
 
+fn open_questions(
+    mailbox: SubjectId,
+    messages: &[StoredMessage],
+    log: &VerifiedLog,
+) -> Vec<Question> {
+    let Some((network, address)) = about_address(messages) else { return Vec::new() };
+    let question = |(record, tls_key, inquiry): (Digest, Digest, super::trp::Inquiry)| {
+        let about = record.to_string();
+        if sent_messages(messages, &about).next().is_some() {
+            return None;
+        }
+        let identities = ivms101::read(&inquiry.identities).ok();
+        let names_of =
+            |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
+        let (payers, beneficiaries) = identities
+            .map(|identities| {
+                (names_of(identities.originators), names_of(identities.beneficiaries))
+            })
+            .unwrap_or_default();
+        let institution = log.read(|state| {
+            let counterparty = state.counterparties.of_key(&tls_key, clock::now());
+            counterparty.map(|counterparty| counterparty.name.clone())
+        });
+        Some(Question {
+            mailbox,
+            answer: answer_of_people(messages, &about).map(|(_, approve)| approve),
+            about,
+            institution,
+            tls_key: Some(tls_key),
+            payers,
+            payees: beneficiaries,
+            amount: format!("{} {}", inquiry.amount, without_punctuation(&inquiry.asset)),
+            address: address.clone(),
+            network,
+        })
+    };
+    inquiries(messages).into_iter().filter_map(question).collect()
+}
+
 /// An asset's JSON without quotation marks and braces, for people.
 fn without_punctuation(asset: &Value) -> String {
     let fields = asset.as_object().into_iter().flatten();
@@ -339,18 +330,10 @@ fn without_punctuation(asset: &Value) -> String {
     fields.collect::<Vec<_>>().join(", ")
 }
 
-/// The payment of a transfer that compliance can still stop.
-pub(super) fn payment(state: &State, id: TransferId) -> Option<Payment> {
-    let transfer =
-        state.transfers.get(&id).filter(|transfer| crate::screening::is_open(transfer))?;
-    let request = transfer.request()?;
-    let intent = &request.intent;
-    Some(Payment {
-        client: request.client?,
-        network: intent.network,
-        address: intent.destination.clone(),
-        asset: intent.asset,
-        amount: intent.amount,
-        decimals: state.tokens().decimals(intent.asset)?,
-    })
+/// Returns a transfer that compliance can still stop, and its asset's decimals.
+pub(super) fn open_transfer(state: &State, id: TransferId) -> Option<(Payment, u8)> {
+    state.transfers.get(&id).filter(|transfer| is_open(transfer))?;
+    let payment = Payment::of(state, &About::Transfer(id))?;
+    let decimals = state.tokens().decimals(payment.asset)?;
+    Some((payment, decimals))
 }

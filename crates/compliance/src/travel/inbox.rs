@@ -2,13 +2,12 @@
 //! every path, known or not.
 
 use super::{
-    Message, Received, StoredMessage, Task, TravelRuleService,
+    Message, Received, StoredMessage, TASKS, Task, TravelRuleService,
     address::is_mailbox,
-    forget, remember,
     transfers::{answer_of_people, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
-use crate::people;
+use crate::{names::rules, people};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     Address, ClientId, Digest, Network, SubjectId, charter::Role, clearance::About,
@@ -56,10 +55,10 @@ impl TravelRuleService {
         let answer = if is_inquiry { Answer::Version } else { Answer::Taken };
         let Some((mailbox, about)) = read_path(path) else { return Ok((answer, None)) };
         let about = if is_inquiry { "" } else { about };
-        let client = self.run_blocking(move |parts| {
+        let client = self.desk.run(move |desk| {
             // Nothing would erase a message that arrives after the mailbox was erased.
-            let is_open = parts.store.has(mailbox, Purpose::TravelRule)?;
-            Ok(parts.store.client_of(mailbox)?.filter(|_| is_open))
+            let is_open = desk.store.has(mailbox, Purpose::TravelRule)?;
+            Ok(desk.store.client_of(mailbox)?.filter(|_| is_open))
         });
         let Some(client) = client.await? else { return Ok((answer, None)) };
         let request = request.to_owned();
@@ -68,13 +67,13 @@ impl TravelRuleService {
         let _inquiry_guard = if is_inquiry { Some(self.inquiry_lock.lock().await) } else { None };
         if is_inquiry {
             let task = Task::Inquiries(mailbox);
-            let number = self.parts.ids.inquiry(&tls_key, &request);
+            let number = self.desk.ids.inquiry(&tls_key, &request);
             // An inquiry that was matched with a deposit must not clear another one, so repeating it has no effect.
-            let is_settled = self.run_blocking(move |parts| {
+            let is_settled = self.desk.run(move |desk| {
                 let is_settled =
-                    !parts.store.records_about(mailbox, Purpose::TravelRule, number)?.is_empty();
+                    !desk.store.records_about(mailbox, Purpose::TravelRule, number)?.is_empty();
                 if !is_settled {
-                    remember(&parts.folder, &task, mailbox)?;
+                    desk.tray(TASKS).put(task, mailbox)?;
                 }
                 Ok(is_settled)
             });
@@ -90,7 +89,7 @@ impl TravelRuleService {
     /// Answers the next inquiry about an address of ours.
     pub(super) async fn inquiries(&self, mailbox: SubjectId) -> Result<Next, StepError> {
         let messages = self.messages_about(mailbox, String::new()).await?;
-        let client = self.run_blocking(move |parts| parts.store.client_of(mailbox)).await?;
+        let client = self.desk.run(move |desk| desk.store.client_of(mailbox)).await?;
         let Some((client, (network, address))) = client.zip(about_address(&messages)) else {
             return self.forget_inquiries(mailbox, &messages).await;
         };
@@ -100,11 +99,7 @@ impl TravelRuleService {
             if sent_messages(&messages, &about).next().is_some() {
                 continue;
             }
-            let now = self.now();
-            let counterparty = self
-                .parts
-                .custody
-                .read(|state| state.counterparties.of_key(&tls_key, now).cloned());
+            let counterparty = self.counterparty(tls_key);
             let approve = match answer_of_people(&messages, &about) {
                 Some((_, approve)) => Some(approve),
                 None if counterparty.is_none() => None,
@@ -115,7 +110,7 @@ impl TravelRuleService {
                 continue;
             };
             let trp_message = if approve {
-                let callback = format!("https://{}/{mailbox}/{record}", self.parts.host);
+                let callback = format!("https://{}/{mailbox}/{record}", self.host);
                 TrpMessage::Approved { address: address.to_string(), callback }
             } else {
                 TrpMessage::Rejected("the payment can't be taken".to_owned())
@@ -130,8 +125,7 @@ impl TravelRuleService {
             return self.forget_inquiries(mailbox, &messages).await;
         }
         let reason = format!("an institution asks about payments to {address} on {network}");
-        let action =
-            "see `strongroom compliance travel messages`: admit the institution, or answer";
+        let action = "see the compliance server's page /messages: admit the institution, or answer";
         Ok(Next::Wait(Wait::new(reason).alarm(Role::Compliance, action)))
     }
 
@@ -150,7 +144,7 @@ impl TravelRuleService {
         if messages.iter().any(|(record, _, _)| !records.contains(record)) {
             return Ok(Next::Continue);
         }
-        self.run_blocking(move |parts| forget(&parts.folder, &Task::Inquiries(mailbox))).await?;
+        self.desk.run(move |desk| desk.tray(TASKS).remove(Task::Inquiries(mailbox))).await?;
         Ok(Next::Done)
     }
 
@@ -161,13 +155,11 @@ impl TravelRuleService {
         inquiry: &Inquiry,
     ) -> Result<bool, StepError> {
         let Ok(identities) = super::ivms101::read(&inquiry.identities) else { return Ok(false) };
-        let names_at = self.parts.custody.read(|state| {
-            let rules = state.charter.in_force().ok()?.policy.compliance.as_ref()?;
-            Some(rules.lists.names_at)
-        });
+        let names_at = self.custody.read(|state| Some(rules(state)?.lists.names_at));
         let Some(names_at) = names_at else { return Ok(false) };
-        self.run_blocking(move |parts| {
-            let (known_as, _) = people(&parts.store, client.into())?;
+        let names = self.names.clone();
+        let comparison = self.desk.run(move |desk| {
+            let (known_as, _) = people(&desk.store, client.into())?;
             let own = known_as.iter().flat_map(|person| &person.names);
             let own: Vec<_> = own.map(|name| Name::new(name)).collect();
             let is_own =
@@ -175,20 +167,20 @@ impl TravelRuleService {
             let is_client =
                 identities.beneficiaries.iter().any(|person| person.names.iter().any(is_own));
             for payer in &identities.originators {
-                if !parts.names.matches(payer)?.is_empty() {
+                if !names.matches(payer)?.is_empty() {
                     return Ok(false);
                 }
             }
             Ok(is_client)
-        })
-        .await
+        });
+        Ok(comparison.await?)
     }
 }
 
 /// The address of ours that a mailbox takes messages about.
 pub(super) fn about_address(messages: &[StoredMessage]) -> Option<(Network, Address)> {
     messages.iter().find_map(|(_, _, message)| {
-        let Message::Place { network, address } = message else { return None };
+        let Message::OwnAddress { network, address } = message else { return None };
         Some((*network, address.clone()))
     })
 }

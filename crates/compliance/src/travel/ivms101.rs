@@ -3,7 +3,7 @@
 
 use crate::private::Person;
 use any_ascii::any_ascii;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 use strongroom_domain::{
     SubjectId, Timestamp,
     counterparties::{Ivms101Version, is_country, is_lei},
@@ -80,30 +80,22 @@ fn natural_names_json(names: &[String], kind: &str) -> Result<Value, Ivms101Erro
         let (family, others) = split_name(name);
         // The first is the legal name.
         let code = if number == 0 { "LEGL" } else { "ALIA" };
-        let mut latin_name =
-            json!({ "primaryIdentifier": latin(family, MAX_NAME_CHARS)?, kind: code });
-        let mut as_written = json!({ "primaryIdentifier": family, "nameIdentifierType": code });
-        if let Some(others) = others {
-            set_field(
-                &mut latin_name,
-                "secondaryIdentifier",
-                json!(latin(others, MAX_NAME_CHARS)?),
-            );
-            set_field(&mut as_written, "secondaryIdentifier", json!(others));
-        }
-        latin_names.push(latin_name);
+        latin_names.push(json!({
+            "primaryIdentifier": latin(family, MAX_NAME_CHARS)?,
+            kind: code,
+            "secondaryIdentifier": others.map(|others| latin(others, MAX_NAME_CHARS)).transpose()?,
+        }));
         if !name.is_ascii() {
-            local.push(as_written);
+            local.push(json!({
+                "primaryIdentifier": family, "nameIdentifierType": code, "secondaryIdentifier": others,
+            }));
         }
     }
     if latin_names.is_empty() {
         return broken("a person needs a legal name");
     }
-    let mut identifiers = json!({ "nameIdentifier": latin_names });
-    if !local.is_empty() {
-        set_field(&mut identifiers, "localNameIdentifier", json!(local));
-    }
-    Ok(identifiers)
+    let local = (!local.is_empty()).then_some(local);
+    Ok(json!({ "nameIdentifier": latin_names, "localNameIdentifier": local }))
 }
 
 fn legal_names_json(names: &[String]) -> Result<Value, Ivms101Error> {
@@ -119,9 +111,13 @@ fn legal_names_json(names: &[String]) -> Result<Value, Ivms101Error> {
     Ok(json!({ "nameIdentifier": identifiers }))
 }
 
-fn set_field(object: &mut Value, field: &str, value: Value) {
-    if let Some(fields) = object.as_object_mut() {
-        fields.insert(field.to_owned(), value);
+/// Removes all fields that are `null`, because the standard leaves out what is unknown.
+fn remove_nulls(value: &mut Value) {
+    if let Value::Object(fields) = value {
+        fields.retain(|_, field| !field.is_null());
+        fields.values_mut().for_each(remove_nulls);
+    } else if let Value::Array(items) = value {
+        items.iter_mut().for_each(remove_nulls);
     }
 }
 
@@ -151,25 +147,21 @@ fn party_json(party: &PaymentParty, form: Ivms101Version) -> Result<Value, Ivms1
     };
     let names =
         if *is_company { legal_names_json(names)? } else { natural_names_json(names, kind)? };
-    let mut person = json!({ "name": names });
-    if !lives_at.is_empty() {
-        // `XX` stands for an unknown country.
-        let address = postal_address(lives_at, country.as_deref().unwrap_or("XX"))?;
-        set_field(&mut person, "geographicAddress", json!([address]));
-    }
-    if let Some(client) = party.client {
-        set_field(&mut person, "customerIdentification", json!(client));
-    }
-    if let Some(country) = country {
-        let field = if *is_company { "countryOfRegistration" } else { "countryOfResidence" };
-        set_field(&mut person, field, json!(country));
-    }
+    // `XX` stands for an unknown country.
+    let address = (!lives_at.is_empty())
+        .then(|| postal_address(lives_at, country.as_deref().unwrap_or("XX")));
     let person_field = if *is_company { "legalPerson" } else { "naturalPerson" };
-    let mut written_party = json!({ person_field: person });
-    if let (Some(account), Ivms101Version::Of2023) = (&party.account, form) {
-        set_field(&mut written_party, "accountNumber", json!([account]));
-    }
-    Ok(written_party)
+    let country_field = if *is_company { "countryOfRegistration" } else { "countryOfResidence" };
+    let account = party.account.as_ref().filter(|_| form == Ivms101Version::Of2023);
+    Ok(json!({
+        person_field: {
+            "name": names,
+            "geographicAddress": address.transpose()?.map(|address| [address]),
+            "customerIdentification": party.client,
+            country_field: country,
+        },
+        "accountNumber": account.map(|account| [account]),
+    }))
 }
 
 fn institution_json(institution: &Institution) -> Result<Value, Ivms101Error> {
@@ -182,10 +174,6 @@ fn institution_json(institution: &Institution) -> Result<Value, Ivms101Error> {
         "countryOfRegistration": institution.country,
     }});
     Ok(person)
-}
-
-fn accounts(party: &PaymentParty) -> Vec<&String> {
-    party.account.iter().collect()
 }
 
 /// Writes who pays and who is paid. Refuses what breaks the standard: an originator needs an address, a client id or
@@ -202,10 +190,10 @@ pub(crate) fn write(
     let originator_json = party_json(originator, form)?;
     let beneficiary_json = party_json(beneficiary, form)?;
     let sender = json!({ "originatingVASP": institution_json(sender)? });
-    Ok(match form {
+    let mut message = match form {
         Ivms101Version::Of2020 => json!({
-            "originator": { "originatorPersons": [originator_json], "accountNumber": accounts(originator) },
-            "beneficiary": { "beneficiaryPersons": [beneficiary_json], "accountNumber": accounts(beneficiary) },
+            "originator": { "originatorPersons": [originator_json], "accountNumber": originator.account.as_slice() },
+            "beneficiary": { "beneficiaryPersons": [beneficiary_json], "accountNumber": beneficiary.account.as_slice() },
             "originatingVASP": sender,
         }),
         Ivms101Version::Of2023 => json!({
@@ -214,7 +202,9 @@ pub(crate) fn write(
             "originatingVASP": sender,
             "payloadMetadata": { "payloadVersion": "101.2023" },
         }),
-    })
+    };
+    remove_nulls(&mut message);
+    Ok(message)
 }
 
 /// Reads a message in either form of the standard.
@@ -272,8 +262,7 @@ fn person(party: &Value) -> Result<Person, Ivms101Error> {
 
 /// Whether a message has the fields of IVMS 101 at all.
 pub(crate) fn is_ivms101(message: &Value) -> bool {
-    let has = |fields: &Map<String, Value>| fields.contains_key("originator");
-    message.as_object().is_some_and(has)
+    message.get("originator").is_some()
 }
 
 /// The time so many working days later. Saturdays and Sundays don't count.

@@ -2,14 +2,10 @@
 //! said.
 
 use super::{TASKS, TravelRuleService};
-use std::{fmt, fs, str::FromStr, time::Duration};
-use strongroom_domain::{
-    State, Stream, SubjectId, TransferId,
-    clearance::{About, Clearance},
-};
+use crate::payment::changed_by;
+use std::{fmt, str::FromStr, time::Duration};
+use strongroom_domain::{Stream, SubjectId, TransferId, clearance::About};
 use strongroom_job_worker::{Job, Next, StepError, Wakeup};
-
-pub struct TravelRule(pub TravelRuleService);
 
 /// An item of the job.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -43,7 +39,7 @@ impl FromStr for Task {
     }
 }
 
-impl Job for TravelRule {
+impl Job for TravelRuleService {
     const NAME: &'static str = "travel-rule";
     /// Another institution can take half a minute to answer.
     const STEP_TIMEOUT: Duration = Duration::from_mins(2);
@@ -51,9 +47,8 @@ impl Job for TravelRule {
     type Memory = ();
 
     fn items(&self) -> Vec<Task> {
-        let files = fs::read_dir(self.0.parts.folder.join(TASKS)).into_iter().flatten().flatten();
-        let remembered = files.filter_map(|file| file.file_name().to_str()?.parse().ok());
-        let waiting = self.0.parts.custody.read(|state| {
+        let remembered = self.desk.tray(TASKS).items().into_iter();
+        let waiting = self.custody.read(|state| {
             let transfers = state.open_transfers.iter().copied().map(About::Transfer);
             let deposits = state.checked_deposits.iter().copied().map(About::Deposit);
             transfers.chain(deposits).map(Task::About).collect::<Vec<_>>()
@@ -62,39 +57,31 @@ impl Job for TravelRule {
     }
 
     fn woken_by(&self, wakeup: Wakeup) -> Vec<Task> {
+        let about = self.custody.read(|state| changed_by(state, wakeup));
         match wakeup {
             Wakeup::Entry(Stream::Transfer(id)) => {
                 vec![Task::About(About::Transfer(id)), Task::Tell(id)]
             }
-            Wakeup::Entry(Stream::Deposit(id)) => vec![Task::About(About::Deposit(id))],
-            Wakeup::Entry(Stream::Clearance(id)) => {
-                let about =
-                    |state: &State| state.clearances.get(&id).and_then(Clearance::about).cloned();
-                self.0.parts.custody.read(about).map(Task::About).into_iter().collect()
-            }
             // Another institution was admitted.
             Wakeup::Entry(Stream::Counterparties) => self.items(),
-            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
+            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => {
+                about.map(Task::About).into_iter().collect()
+            }
         }
     }
 
     fn dependency(&self, task: &Task) -> String {
-        match task {
-            Task::About(About::Deposit(_) | About::Address { .. }) => "log",
-            Task::About(About::Transfer(_)) | Task::Tell(_) | Task::Inquiries(_) => {
-                "other institutions"
-            }
-        }
-        .to_owned()
+        let is_local = matches!(task, Task::About(About::Deposit(_) | About::Address { .. }));
+        if is_local { "log" } else { "other institutions" }.to_owned()
     }
 
     async fn step(&self, task: &Task, (): &mut ()) -> Result<Next, StepError> {
         match task {
-            Task::About(About::Transfer(id)) => self.0.transfer(*id).await,
-            Task::About(About::Deposit(id)) => self.0.deposit(*id).await,
+            Task::About(About::Transfer(id)) => self.transfer(*id).await,
+            Task::About(About::Deposit(id)) => self.deposit(*id).await,
             Task::About(About::Address { .. }) => Ok(Next::Done),
-            Task::Inquiries(mailbox) => self.0.inquiries(*mailbox).await,
-            Task::Tell(id) => self.0.tell(*id).await,
+            Task::Inquiries(mailbox) => self.inquiries(*mailbox).await,
+            Task::Tell(id) => self.tell(*id).await,
         }
     }
 }

@@ -1,7 +1,7 @@
 //! The travel rule: tells other institutions who pays and who is paid, takes their messages, and lets clients prove
 //! that an address is their own.
 //!
-//! Start at [`TravelRuleService`], which has what all of this needs. The job [`TravelRule`] does one step at a time.
+//! Start at [`TravelRuleService`], which has what all of this needs. As a job, it does one step at a time.
 //!
 //! All messages about an address are records in the private store, under a subject of their own: the address's
 //! *mailbox*. Its id is [`Ids::payee`] for an address that a client pays, and [`Ids::payers`] for an address of ours.
@@ -18,30 +18,28 @@ mod transfers;
 mod trp;
 
 pub use address::{Ids, NoTravelAddress, TravelAddress};
-pub use desk::{Desk, Paid, PayeeRequest, Question};
+pub use desk::{Paid, PayeeRequest, Question};
 pub use inbox::Answer;
 pub use ivms101::{Institution, Ivms101Error};
-pub use job::{Task, TravelRule};
-pub use post::{Post, PostError, key_of};
+pub use job::Task;
+pub use post::{Post, key_of};
 pub use trp::{Identifiers, VERSION};
 
 use crate::{
-    Custody, NameIndex,
+    Custody, Desk, NameIndex,
     custody::ANSWER_VALIDITY_S,
-    private::{GENERAL, Kind, Person, Record, Store, StoreError},
+    names,
+    private::{Dated, GENERAL, Kind, Person, Record, Store, StoreError},
 };
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
+use std::{collections::BTreeSet, sync::Arc};
+use strongroom_api::clock;
 use strongroom_domain::{
-    Address, Amount, Asset, ClientId, DepositId, Digest, Network, State, SubjectId, Timestamp,
-    TransferId,
+    Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
+    SubjectId, Timestamp,
     clearance::{About, Check, NewestAnswer, Party, Proof, Verdict},
+    clearance_status,
     counterparties::Counterparty,
     newest_answer,
     policy::{ScreeningOutcome, TravelRules},
@@ -49,7 +47,6 @@ use strongroom_domain::{
     transfer::Transfer,
 };
 use strongroom_job_worker::{Log as _, Next, StepError, Wait};
-use strongroom_secrets::{Existing, write_durably};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 
@@ -60,7 +57,7 @@ pub enum Message {
     /// Who is behind an address that the client pays.
     Payee(Payee),
     /// This mailbox takes messages about this address of ours.
-    Place {
+    OwnAddress {
         network: Network,
         address: Address,
     },
@@ -106,7 +103,7 @@ impl Message {
             | Self::Answered { about, .. } => about.clone(),
             Self::Matched { inquiry, .. } => inquiry.to_string(),
             Self::Payee(_)
-            | Self::Place { .. }
+            | Self::OwnAddress { .. }
             | Self::Challenge { .. }
             | Self::TestPayment { .. }
             | Self::Proven(_) => String::new(),
@@ -154,66 +151,50 @@ pub enum Holder {
 /// Exchanges messages about payments with other institutions. Clones share everything.
 #[derive(Clone)]
 pub struct TravelRuleService {
-    parts: Arc<TravelRuleParts>,
-    /// Held while an inquiry is taken or matched with a deposit, so that no inquiry clears two deposits.
-    inquiry_lock: Arc<Mutex<()>>,
-}
-
-pub struct TravelRuleParts {
     pub custody: Custody,
-    pub store: Arc<Store>,
+    pub desk: Desk,
     pub names: NameIndex,
     pub institution: Institution,
     /// Where others reach this server: a host, and a port if it isn't 443.
     pub host: String,
-    pub post: Post,
-    pub ids: Ids,
+    pub post: Arc<Post>,
     pub identifiers: Identifiers,
-    /// This server's folder.
-    pub folder: PathBuf,
-}
-
-/// A payment, as the log has it.
-#[derive(Clone, PartialEq, Eq, Debug)]
-struct Payment {
-    client: ClientId,
-    network: Network,
-    /// The address that gets it.
-    address: Address,
-    asset: Asset,
-    amount: Amount,
-    decimals: u8,
+    /// Held while an inquiry is taken or matched with a deposit, so that no inquiry clears two deposits.
+    pub inquiry_lock: Arc<Mutex<()>>,
 }
 
 /// The commitment of a message's record, when it was stored, and the message.
-type StoredMessage = (Digest, Timestamp, Message);
+type StoredMessage = Dated<Message>;
 
 /// The policy's rules for the travel rule, if it has some.
 fn rules(state: &State) -> Option<&TravelRules> {
-    state.charter.in_force().ok()?.policy.compliance.as_ref()?.travel_rule.as_ref()
+    names::rules(state)?.travel_rule.as_ref()
 }
 
 impl TravelRuleService {
-    pub fn new(parts: TravelRuleParts) -> Self {
-        Self { parts: Arc::new(parts), inquiry_lock: Arc::default() }
+    /// Returns the institution with this TLS key, if compliance officers have admitted it.
+    pub(crate) fn counterparty(&self, tls_key: Digest) -> Option<Counterparty> {
+        self.custody.read(|state| state.counterparties.of_key(&tls_key, self.now()).cloned())
     }
 
-    pub fn post(&self) -> &Post {
-        &self.parts.post
+    /// Returns the checks of the travel rule that a payment waits for.
+    fn open_checks(&self, about: &About) -> Vec<Check> {
+        let status = self.custody.read(|state| clearance_status(state, about, self.now()));
+        let Ok(ClearanceStatus::Waits(waits)) = status else { return Vec::new() };
+        [Check::TravelRule, Check::Ownership]
+            .into_iter()
+            .filter(|check| waits.contains_key(check))
+            .collect()
     }
 
-    pub fn institution(&self) -> &Institution {
-        &self.parts.institution
-    }
-
-    /// Whether compliance officers have admitted whoever has this TLS key.
-    pub fn knows(&self, tls_key: &Digest) -> bool {
-        let now = self.now();
-        self.parts.custody.read(|state| state.counterparties.of_key(tls_key, now).is_some())
+    /// Returns the client's proof that an address is their own. A proof of any age counts until it expires.
+    fn valid_proof(&self, own_address: &About) -> Option<NewestAnswer> {
+        self.newest(own_address, &Check::Ownership)
+            .filter(|proof| proof.clears(u64::MAX, self.now()))
     }
 
     fn now(&self) -> Timestamp {
-        self.parts.custody.now()
+        self.custody.now()
     }
 
     /// Sends a message to an admitted institution, at its own host. Otherwise it could have this server call anybody.
@@ -224,10 +205,7 @@ impl TravelRuleService {
         request: &str,
         body: &Value,
     ) -> Result<Value, StepError> {
-        let now = self.now();
-        let counterparty =
-            self.parts.custody.read(|state| state.counterparties.of_key(&tls_key, now).cloned());
-        let Some(Counterparty { name, host, .. }) = counterparty else {
+        let Some(Counterparty { name, host, .. }) = self.counterparty(tls_key) else {
             let reason = "an institution must be reviewed before it gets more messages";
             return Err(StepError::Failed(reason.to_owned()));
         };
@@ -236,26 +214,16 @@ impl TravelRuleService {
             let reason = format!("{name} wants its answer at another host than {host}");
             return Err(StepError::Failed(reason));
         }
-        Ok(self.parts.post.send(tls_key, url, request, body).await?)
+        self.post.send(tls_key, url, request, body).await
     }
 
-    /// Runs work that blocks, such as reading the private store, on a thread for that.
-    async fn run_blocking<T: Send + 'static>(
-        &self,
-        work: impl FnOnce(&TravelRuleParts) -> Result<T, StoreError> + Send + 'static,
-    ) -> Result<T, StepError> {
-        let parts = Arc::clone(&self.parts);
-        let done = tokio::task::spawn_blocking(move || work(&parts)).await;
-        Ok(done.map_err(|error| StepError::Unavailable(error.to_string()))??)
-    }
-
-    /// Calls [`messages_about`] on another thread.
+    /// Calls [`Desk::messages_about`] on another thread.
     async fn messages_about(
         &self,
         mailbox: SubjectId,
         about: String,
     ) -> Result<Vec<StoredMessage>, StepError> {
-        self.run_blocking(move |parts| messages_about(&parts.store, mailbox, &about)).await
+        Ok(self.desk.run(move |desk| desk.messages_about(mailbox, &about)).await?)
     }
 
     /// Adds a message to a mailbox. Returns the record's commitment.
@@ -265,12 +233,11 @@ impl TravelRuleService {
         mailbox: SubjectId,
         message: Message,
     ) -> Result<Digest, StepError> {
-        let now = self.now();
-        self.run_blocking(move |parts| note(&parts.store, client, mailbox, &message, now)).await
+        Ok(self.desk.run(move |desk| desk.add_message(client, mailbox, &message)).await?)
     }
 
     fn newest(&self, about: &About, check: &Check) -> Option<NewestAnswer> {
-        self.parts.custody.read(|state| newest_answer(state, about, check).copied())
+        self.custody.read(|state| newest_answer(state, about, check).copied())
     }
 
     /// Answers a check, unless the log has this answer already.
@@ -281,7 +248,7 @@ impl TravelRuleService {
         answer: Verdict,
         record: Option<Digest>,
     ) -> Result<Next, StepError> {
-        let answer = self.parts.custody.apply_reviews(&about, &check, answer)?;
+        let answer = self.custody.apply_reviews(&about, &check, answer)?;
         if let (Verdict::Waiting(party), Some(newest)) = (answer, self.newest(&about, &check))
             && newest.answer == answer
         {
@@ -289,23 +256,23 @@ impl TravelRuleService {
             return Ok(Next::Wait(Wait::new(reason)));
         }
         let until = self.now().plus_seconds(ANSWER_VALIDITY_S);
-        self.parts.custody.answer(about, check, answer, record, until).await?;
+        self.custody.answer(about, check, answer, record, until).await?;
         Ok(Next::Continue)
     }
 
     /// The policy's verdict if nobody has answered since `asked_at`. `None` until its number of working days is over.
     fn unanswered(&self, asked_at: Option<Timestamp>, country: Option<&str>) -> Option<Verdict> {
         let now = self.now();
-        self.parts.custody.read(|state| {
+        self.custody.read(|state| {
             let rules = rules(state)?;
             let is_near = rules.near.iter().any(|near| Some(near.to_string().as_str()) == country);
             let days = if is_near { rules.near_days } else { rules.far_days };
             let is_late = now >= ivms101::working_days_after(asked_at?, days);
-            is_late.then_some(match rules.unanswered {
-                ScreeningOutcome::Refuse => Verdict::Refuse,
-                ScreeningOutcome::People | ScreeningOutcome::Clear => {
-                    Verdict::Waiting(Party::People)
-                }
+            let is_refused = rules.unanswered == ScreeningOutcome::Refuse;
+            is_late.then_some(if is_refused {
+                Verdict::Refuse
+            } else {
+                Verdict::Waiting(Party::People)
             })
         })
     }
@@ -322,77 +289,49 @@ fn topic(store: &Store, about: &str) -> Result<Uuid, StoreError> {
     Ok(inquiry_topic.flatten().unwrap_or(GENERAL))
 }
 
-/// The messages in a mailbox about this transfer, deposit or inquiry, and those that count for all payments. The oldest
-/// is the first.
-fn messages_about(
-    store: &Store,
-    mailbox: SubjectId,
-    about: &str,
-) -> Result<Vec<StoredMessage>, StoreError> {
-    let mut messages = Vec::new();
-    for topic in BTreeSet::from([GENERAL, topic(store, about)?]) {
-        for (commitment, record) in store.records_about(mailbox, Purpose::TravelRule, topic)? {
-            if record.head.kind == Kind::Message {
-                messages.push((commitment, record.head.at, record.read::<Message>()?));
-            }
+impl Desk {
+    /// Returns the messages in a mailbox about this transfer, deposit or inquiry, and those that count for all payments.
+    /// The oldest is the first.
+    fn messages_about(
+        &self,
+        mailbox: SubjectId,
+        about: &str,
+    ) -> Result<Vec<StoredMessage>, StoreError> {
+        let mut messages: Vec<StoredMessage> = Vec::new();
+        for topic in BTreeSet::from([GENERAL, topic(&self.store, about)?]) {
+            messages.extend(self.store.contents(
+                mailbox,
+                Purpose::TravelRule,
+                topic,
+                Kind::Message,
+            )?);
         }
+        messages.sort_by_key(|(commitment, at, _)| (*at, *commitment));
+        Ok(messages)
     }
-    messages.sort_by_key(|(commitment, at, _)| (*at, *commitment));
-    Ok(messages)
+
+    fn add_message(
+        &self,
+        client: ClientId,
+        mailbox: SubjectId,
+        message: &Message,
+    ) -> Result<Digest, StoreError> {
+        let now = clock::now();
+        let record = Record::json(mailbox, Purpose::TravelRule, Kind::Message, now, message)?;
+        self.store.add_about(topic(&self.store, &message.about())?, client, &record, now)
+    }
 }
 
-fn note(
-    store: &Store,
-    client: ClientId,
-    mailbox: SubjectId,
-    message: &Message,
-    now: Timestamp,
-) -> Result<Digest, StoreError> {
-    let record = Record::json(mailbox, Purpose::TravelRule, Kind::Message, now, message)?;
-    store.add_about(topic(store, &message.about())?, client, &record, now)
-}
-
-/// The folder with the job's tasks that don't follow from the log. Each file is named after a task.
+/// The folder with the job's tasks that don't follow from the log. Each file is named after a task, and has the id
+/// of the mailbox with its messages.
 const TASKS: &str = "travel-tasks";
 
-/// Stores a task for the job, also for after a restart. The messages about it are in `mailbox`.
-fn remember(folder: &Path, task: &Task, mailbox: SubjectId) -> Result<(), StoreError> {
-    let folder = folder.join(TASKS);
-    let failed = |error: &dyn ToString| StoreError::Unavailable(error.to_string());
-    fs::create_dir_all(&folder).map_err(|error| failed(&error))?;
-    let mailbox = mailbox.to_string();
-    write_durably(&folder.join(task.to_string()), mailbox.as_bytes(), Existing::Replace)
-        .map_err(|error| failed(&error))
-}
-
-/// The mailbox with the messages about a task. `None` if the task is done.
-fn remembered(folder: &Path, task: &Task) -> Option<SubjectId> {
-    fs::read_to_string(folder.join(TASKS).join(task.to_string())).ok()?.trim().parse().ok()
-}
-
-/// Deletes a task that is done.
-fn forget(folder: &Path, task: &Task) -> Result<(), StoreError> {
-    let path = folder.join(TASKS).join(task.to_string());
-    if !path.exists() {
-        return Ok(());
-    }
-    fs::remove_file(path).map_err(|error| StoreError::Unavailable(error.to_string()))
-}
-
 /// The transaction that pays a transfer, if a node has it.
-fn transaction(state: &State, id: TransferId) -> Option<String> {
-    match state.transfers.get(&id)? {
-        Transfer::Broadcast(attempts) if attempts.returns.is_none() => {
-            Some(attempts.signed.as_ref()?.transaction.clone())
-        }
-        Transfer::Confirmed(payment) => Some(payment.confirmed.transaction.clone()),
-        Transfer::Broadcast(_)
-        | Transfer::Unknown
-        | Transfer::Checking(_)
-        | Transfer::AwaitingApproval(_)
-        | Transfer::Approved(_)
-        | Transfer::Signing(_)
-        | Transfer::Signed(_)
-        | Transfer::Closed(_) => None,
+fn transaction(transfer: &Transfer) -> Option<String> {
+    if let Transfer::Confirmed(payment) = transfer {
+        return Some(payment.confirmed.transaction.clone());
     }
+    let Transfer::Broadcast(attempts) = transfer else { return None };
+    let signed = attempts.signed.as_ref().filter(|_| attempts.returns.is_none())?;
+    Some(signed.transaction.clone())
 }

@@ -10,7 +10,9 @@ use rustls::{
 };
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
+use strongroom_client::read_body;
 use strongroom_domain::Digest;
+use strongroom_job_worker::StepError;
 use strongroom_secrets::Secret;
 use strongroom_signer_connection::{connecting_with_certificate, listening_with_certificate};
 
@@ -22,16 +24,6 @@ const MAX_ANSWER_BYTES: usize = 64 * 1024;
 pub struct Post {
     certificate: CertificateDer<'static>,
     key: PrivateKeyDer<'static>,
-}
-
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum PostError {
-    /// Another attempt may succeed.
-    #[error("{0}")]
-    Unavailable(String),
-    /// The other side doesn't take the message.
-    #[error("{0}")]
-    Refused(String),
 }
 
 /// SHA-256 of the public key in a certificate (`SubjectPublicKeyInfo`).
@@ -71,8 +63,8 @@ impl Post {
         url: &str,
         request: &str,
         body: &Value,
-    ) -> Result<Value, PostError> {
-        let unavailable = |error: &dyn ToString| PostError::Unavailable(error.to_string());
+    ) -> Result<Value, StepError> {
+        let unavailable = |error: &dyn ToString| StepError::Unavailable(error.to_string());
         let accept = Arc::new(move |certificate: &CertificateDer<'_>, _: &[CertificateDer<'_>]| {
             key_of(certificate) == Some(tls_key)
         });
@@ -84,24 +76,20 @@ impl Post {
         let http = http.map_err(|error| unavailable(&error))?;
         let message = http.post(url).header("api-version", VERSION);
         let answer = message.header("request-identifier", request).json(body).send().await;
-        let mut answer = answer.map_err(|error| unavailable(&error.without_url()))?;
+        let answer = answer.map_err(|error| unavailable(&error.without_url()))?;
         let status = answer.status();
-        let mut bytes = Vec::new();
-        while let Some(part) = answer.chunk().await.map_err(|error| unavailable(&error))? {
-            bytes.extend_from_slice(&part);
-            if bytes.len() > MAX_ANSWER_BYTES {
-                return Err(PostError::Refused("the answer is too long".to_owned()));
-            }
-        }
+        let bytes =
+            read_body(answer, MAX_ANSWER_BYTES).await.map_err(|error| unavailable(&error))?;
+        let bytes = bytes.ok_or_else(|| StepError::Failed("the answer is too long".to_owned()))?;
         if status.is_success() {
             return Ok(serde_json::from_slice(&bytes).unwrap_or_default());
         }
         let reason = format!("the other institution answers {status}");
         let worth_repeating = [StatusCode::TOO_MANY_REQUESTS, StatusCode::REQUEST_TIMEOUT];
         Err(if status.is_server_error() || worth_repeating.contains(&status) {
-            PostError::Unavailable(reason)
+            StepError::Unavailable(reason)
         } else {
-            PostError::Refused(reason)
+            StepError::Failed(reason)
         })
     }
 }

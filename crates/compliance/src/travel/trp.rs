@@ -4,7 +4,7 @@ use super::ivms101;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::hd::coin_type;
-use strongroom_domain::{Amount, Asset, policy::Label};
+use strongroom_domain::{Amount, Asset, Rounding, policy::Label};
 
 /// The protocol's version.
 pub const VERSION: &str = "3.2.1";
@@ -117,34 +117,13 @@ const FLOAT_PRECISION: u128 = 1_000_000_000_000_000;
 pub(crate) fn is_amount(stated: &Value, amount: Amount, decimals: u8) -> bool {
     let text = stated.to_string();
     let is_equal = |decimals| {
-        let stated_units = units(text.trim_matches('"'), decimals);
-        stated_units.is_some_and(|stated_units| {
-            stated_units.abs_diff(amount.units()) <= amount.units() / FLOAT_PRECISION
+        let stated_amount =
+            Amount::from_json_number(text.trim_matches('"'), decimals, Rounding::Down);
+        stated_amount.is_some_and(|stated_amount| {
+            stated_amount.units().abs_diff(amount.units()) <= amount.units() / FLOAT_PRECISION
         })
     };
     is_equal(decimals) || is_equal(0)
-}
-
-/// Reads a decimal number, which can have an exponent, and cuts off what is less than one unit.
-fn units(text: &str, decimals: u8) -> Option<u128> {
-    let (number, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
-    let exponent: i32 = exponent.parse().ok()?;
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
-    let digits = format!("{whole}{fraction}");
-    if digits.is_empty() || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
-        return None;
-    }
-    let shift = exponent
-        .checked_add(i32::from(decimals))?
-        .checked_sub(i32::try_from(fraction.len()).ok()?)?;
-    // No amount has more than 39 digits. Without a limit, a large exponent would fill the memory.
-    let places = usize::try_from(shift.unsigned_abs()).ok().filter(|places| *places <= 80)?;
-    if shift >= 0 {
-        return format!("{digits}{:0<places$}", "").parse().ok();
-    }
-    let kept = digits.len().saturating_sub(places);
-    let kept = digits.get(..kept).filter(|kept| !kept.is_empty()).unwrap_or("0");
-    kept.parse().ok()
 }
 
 #[cfg(test)]

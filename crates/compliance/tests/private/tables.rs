@@ -34,6 +34,9 @@ fn keeps_its_promises(place: &LogLocation) {
     let mut other = open_tables(place).unwrap();
     assert!(other.swap(&[remove("a/B")]).unwrap());
     assert!(!tables.swap(&[remove("a/B")]).unwrap());
+    // A later release has changed the format.
+    assert!(tables.swap(&[add("format")]).unwrap());
+    assert!(open_tables(place).err().unwrap().to_string().contains("a newer release"));
 }
 
 #[test]

@@ -7,15 +7,13 @@ use cryptoki::{
 };
 use uuid::Uuid;
 
-use super::{TokenError, error::AttemptError};
+use super::{TokenError, error::AttemptError, keys::attributes};
 
-/// The only purpose of a key.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Purpose {
-    /// A private key for signatures.
-    Signing,
-    /// A secret key that encrypts key shares.
-    Wrapping,
+/// What a key with only one purpose must have, and must not have.
+pub(super) struct Purpose {
+    required: &'static [Demand],
+    /// Tokens omit attributes that a kind of key can't have, so these may be missing.
+    forbidden: &'static [Demand],
 }
 
 /// An attribute, its required value, and the error if it has another one.
@@ -32,67 +30,49 @@ const REQUIRED_FOR_ALL: [Demand; 6] = [
     (AttributeType::Local, true, "CKA_LOCAL is not set: the key was not generated in a token"),
 ];
 
-/// A signing key must not have these attributes. Tokens omit attributes that a kind of key can't have.
-/// CKA_SIGN_RECOVER is allowed, because some tokens set it for every key, and it is a signature
-/// too.
-const FORBIDDEN_FOR_SIGNING: [Demand; 3] = [
-    (AttributeType::Decrypt, false, "CKA_DECRYPT is set: a key must have only one purpose"),
-    (AttributeType::Unwrap, false, "CKA_UNWRAP is set: a key must have only one purpose"),
-    (AttributeType::Derive, false, "CKA_DERIVE is set: a key must have only one purpose"),
-];
+/// A private key for signatures. CKA_SIGN_RECOVER is allowed, because some tokens set it for every key, and it is a
+/// signature too.
+pub(super) const SIGNING: Purpose = Purpose {
+    required: &[(AttributeType::Sign, true, "CKA_SIGN is not set: it can't sign")],
+    forbidden: &[
+        (AttributeType::Decrypt, false, "CKA_DECRYPT is set: a key must have only one purpose"),
+        (AttributeType::Unwrap, false, "CKA_UNWRAP is set: a key must have only one purpose"),
+        (AttributeType::Derive, false, "CKA_DERIVE is set: a key must have only one purpose"),
+    ],
+};
 
-/// A wrapping key must not have these attributes.
-const FORBIDDEN_FOR_WRAPPING: [Demand; 5] = [
-    (AttributeType::Sign, false, "CKA_SIGN is set: a key must have only one purpose"),
-    (AttributeType::Verify, false, "CKA_VERIFY is set: a key must have only one purpose"),
-    (AttributeType::Derive, false, "CKA_DERIVE is set: a key must have only one purpose"),
-    (AttributeType::Wrap, false, "CKA_WRAP is set: a key must have only one purpose"),
-    (AttributeType::Unwrap, false, "CKA_UNWRAP is set: a key must have only one purpose"),
-];
-
-const REQUIRED_FOR_SIGNING: [Demand; 1] =
-    [(AttributeType::Sign, true, "CKA_SIGN is not set: it can't sign")];
-const REQUIRED_FOR_WRAPPING: [Demand; 2] = [
-    (AttributeType::Encrypt, true, "CKA_ENCRYPT is not set: it can't encrypt"),
-    (AttributeType::Decrypt, true, "CKA_DECRYPT is not set: it can't decrypt"),
-];
-
-impl Purpose {
-    const fn required(self) -> &'static [Demand] {
-        match self {
-            Self::Signing => &REQUIRED_FOR_SIGNING,
-            Self::Wrapping => &REQUIRED_FOR_WRAPPING,
-        }
-    }
-
-    const fn forbidden(self) -> &'static [Demand] {
-        match self {
-            Self::Signing => &FORBIDDEN_FOR_SIGNING,
-            Self::Wrapping => &FORBIDDEN_FOR_WRAPPING,
-        }
-    }
-}
+/// A secret key that encrypts key shares.
+pub(super) const WRAPPING: Purpose = Purpose {
+    required: &[
+        (AttributeType::Encrypt, true, "CKA_ENCRYPT is not set: it can't encrypt"),
+        (AttributeType::Decrypt, true, "CKA_DECRYPT is not set: it can't decrypt"),
+    ],
+    forbidden: &[
+        (AttributeType::Sign, false, "CKA_SIGN is set: a key must have only one purpose"),
+        (AttributeType::Verify, false, "CKA_VERIFY is set: a key must have only one purpose"),
+        (AttributeType::Derive, false, "CKA_DERIVE is set: a key must have only one purpose"),
+        (AttributeType::Wrap, false, "CKA_WRAP is set: a key must have only one purpose"),
+        (AttributeType::Unwrap, false, "CKA_UNWRAP is set: a key must have only one purpose"),
+    ],
+};
 
 /// Fails if the key was not generated in a token, could have left it, or has another purpose.
 pub(super) fn check_attributes(
     session: &Session,
     handle: ObjectHandle,
     id: Uuid,
-    purpose: Purpose,
+    purpose: &Purpose,
 ) -> Result<(), AttemptError> {
-    let required = || REQUIRED_FOR_ALL.iter().chain(purpose.required());
-    let all_demands = || required().chain(purpose.forbidden());
+    let required = || REQUIRED_FOR_ALL.iter().chain(purpose.required);
+    let all_demands = || required().chain(purpose.forbidden);
     let kinds: Vec<_> = all_demands().map(|(kind, _, _)| *kind).collect();
-    let attributes = session
-        .get_attributes(handle, &kinds)
-        .map_err(AttemptError::call("C_GetAttributeValue"))?;
+    let attributes = attributes(session, handle, &kinds)?;
     let value = |kind: AttributeType| {
         let attribute = attributes.iter().find(|attribute| attribute.attribute_type() == kind);
         attribute.and_then(flag)
     };
     let missing = required().find(|(kind, wanted, _)| value(*kind) != Some(*wanted));
-    let surplus =
-        purpose.forbidden().iter().find(|(kind, wanted, _)| value(*kind) == Some(!*wanted));
+    let surplus = purpose.forbidden.iter().find(|(kind, wanted, _)| value(*kind) == Some(!*wanted));
     match missing.or(surplus) {
         Some((_, _, what)) => Err(TokenError::KeyUnfit { id, what }.into()),
         None => Ok(()),

@@ -7,7 +7,7 @@ use std::{
 };
 
 use cryptoki::{
-    context::{CInitializeArgs, CInitializeFlags, Pkcs11},
+    context::{CInitializeArgs, CInitializeFlags, Function, Pkcs11},
     error::{Error, RvError},
     object::ObjectHandle,
     session::{Session, UserType},
@@ -18,9 +18,8 @@ use strongroom_secrets::SecretText;
 use uuid::Uuid;
 
 use super::{
-    KeyKind, TokenError, TokenSettings,
+    TokenConfig, TokenError,
     error::{AttemptError, code, is_refused_pin},
-    keys, wrapping,
 };
 
 pub(super) struct Connection {
@@ -34,32 +33,20 @@ pub(super) struct Connection {
     handles: Mutex<BTreeMap<Uuid, ObjectHandle>>,
 }
 
-/// Finds a key, and checks its attributes.
-type Find<'a> = dyn Fn(&Session, Uuid) -> Result<ObjectHandle, AttemptError> + 'a;
-
-/// Initialises the library and logs in.
-pub(super) fn start(
-    module: &Pkcs11,
-    settings: &TokenSettings,
-    pin: &SecretText,
-) -> Result<Connection, TokenError> {
-    let connected = initialize(module).and_then(|()| connect(module, settings, pin));
-    if connected.is_err() {
-        let _ = module.clone().finalize();
-    }
-    connected
-}
-
-/// Initialises the library again. Some tokens only find a lost device, or new keys, after this.
+/// Initialises the library again, and logs in. Some tokens only find a lost device, or new keys, after this.
 pub(super) fn restart(
     module: &Pkcs11,
-    settings: &TokenSettings,
+    settings: &TokenConfig,
     pin: &SecretText,
 ) -> Result<Connection, TokenError> {
     // Fails if the library isn't initialised. Then the next call succeeds or reports the problem.
     let _ = module.clone().finalize();
-    initialize(module)?;
-    connect(module, settings, pin)
+    match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
+        Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => {
+            connect(module, settings, pin)
+        }
+        Err(error) => Err(failed("C_Initialize", &error)),
+    }
 }
 
 impl Connection {
@@ -70,14 +57,10 @@ impl Connection {
     /// Checks that the slot still contains the same token.
     pub(super) fn probe(&self, module: &Pkcs11) -> Result<(), Error> {
         let token = module.get_token_info(self.slot)?;
-        if token.serial_number() == self.serial {
-            Ok(())
-        } else {
-            Err(Error::Pkcs11(
-                RvError::TokenNotRecognized,
-                cryptoki::context::Function::GetTokenInfo,
-            ))
+        if token.serial_number() != self.serial {
+            return Err(Error::Pkcs11(RvError::TokenNotRecognized, Function::GetTokenInfo));
         }
+        Ok(())
     }
 
     pub(super) fn session(&self, module: &Pkcs11) -> Result<Session, AttemptError> {
@@ -92,37 +75,17 @@ impl Connection {
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).push(session);
     }
 
-    /// The handle of a private key with valid attributes.
-    pub(super) fn private_key(
+    /// Lets `find` search and check a key only once for each connection, because a search is slower than a signature.
+    pub(super) fn handle(
         &self,
-        session: &Session,
         id: Uuid,
-        kind: KeyKind,
-    ) -> Result<ObjectHandle, AttemptError> {
-        self.handle(session, id, &|session, id| keys::private_key(session, id, kind))
-    }
-
-    /// The handle of a wrapping key with valid attributes.
-    pub(super) fn wrapping_key(
-        &self,
-        session: &Session,
-        id: Uuid,
-    ) -> Result<ObjectHandle, AttemptError> {
-        self.handle(session, id, &wrapping::handle_of)
-    }
-
-    /// Searches a key only once for each connection, because a search is slower than a signature.
-    fn handle(
-        &self,
-        session: &Session,
-        id: Uuid,
-        find: &Find<'_>,
+        find: impl FnOnce() -> Result<ObjectHandle, AttemptError>,
     ) -> Result<ObjectHandle, AttemptError> {
         let handles = || self.handles.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(handle) = handles().get(&id) {
             return Ok(*handle);
         }
-        let handle = find(session, id)?;
+        let handle = find()?;
         handles().insert(id, handle);
         Ok(handle)
     }
@@ -141,7 +104,7 @@ impl Connection {
     pub(super) fn renew(
         self,
         module: &Pkcs11,
-        settings: &TokenSettings,
+        settings: &TokenConfig,
         pin: &SecretText,
     ) -> Result<Self, TokenError> {
         let is_alive = self.probe(module).is_ok();
@@ -167,16 +130,9 @@ impl Drop for Connection {
     }
 }
 
-fn initialize(module: &Pkcs11) -> Result<(), TokenError> {
-    match module.initialize(CInitializeArgs::new(CInitializeFlags::OS_LOCKING_OK)) {
-        Ok(()) | Err(Error::Pkcs11(RvError::CryptokiAlreadyInitialized, _)) => Ok(()),
-        Err(error) => Err(failed("C_Initialize", &error)),
-    }
-}
-
 fn connect(
     module: &Pkcs11,
-    settings: &TokenSettings,
+    settings: &TokenConfig,
     pin: &SecretText,
 ) -> Result<Connection, TokenError> {
     let (slot, serial) = find_slot(module, settings)?;
@@ -211,7 +167,7 @@ fn describe(module: &Pkcs11, slot: Slot) -> Result<String, TokenError> {
     Ok(words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" "))
 }
 
-fn find_slot(module: &Pkcs11, settings: &TokenSettings) -> Result<(Slot, String), TokenError> {
+fn find_slot(module: &Pkcs11, settings: &TokenConfig) -> Result<(Slot, String), TokenError> {
     let slots = module
         .get_slots_with_initialized_token()
         .map_err(|error| failed("C_GetSlotList", &error))?;

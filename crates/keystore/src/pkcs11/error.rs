@@ -121,29 +121,22 @@ pub(super) fn is_refused_pin(error: &Error) -> bool {
 /// Codes that may mean a stale handle, session, login or token. A deleted key gives the same codes
 /// as a lost token, so the connection is checked afterwards.
 fn may_be_lost(error: &Error) -> bool {
-    use RvError::{
-        CryptokiNotInitialized, DeviceError, DeviceRemoved, FunctionFailed, GeneralError,
-        KeyHandleInvalid, ObjectHandleInvalid, OperationActive, SessionClosed,
-        SessionHandleInvalid, SlotIdInvalid, TokenNotPresent, TokenNotRecognized, UserNotLoggedIn,
-    };
+    let Error::Pkcs11(code, _) = error else { return false };
     matches!(
-        error,
-        Error::Pkcs11(
-            CryptokiNotInitialized
-                | DeviceError
-                | DeviceRemoved
-                | FunctionFailed
-                | GeneralError
-                | KeyHandleInvalid
-                | ObjectHandleInvalid
-                | OperationActive
-                | SessionClosed
-                | SessionHandleInvalid
-                | SlotIdInvalid
-                | TokenNotPresent
-                | TokenNotRecognized
-                | UserNotLoggedIn,
-            _
-        )
+        code,
+        RvError::CryptokiNotInitialized
+            | RvError::DeviceError
+            | RvError::DeviceRemoved
+            | RvError::FunctionFailed
+            | RvError::GeneralError
+            | RvError::KeyHandleInvalid
+            | RvError::ObjectHandleInvalid
+            | RvError::OperationActive
+            | RvError::SessionClosed
+            | RvError::SessionHandleInvalid
+            | RvError::SlotIdInvalid
+            | RvError::TokenNotPresent
+            | RvError::TokenNotRecognized
+            | RvError::UserNotLoggedIn
     )
 }

@@ -53,15 +53,6 @@ impl KeyKind {
         }
     }
 
-    pub const fn of_public(public: &TokenPublic) -> Self {
-        match public {
-            TokenPublic::Secp256k1(_) => Self::Secp256k1,
-            TokenPublic::P256(_) => Self::P256,
-            TokenPublic::Ed25519(_) => Self::Ed25519,
-            TokenPublic::Rsa2048(_) => Self::Rsa2048,
-        }
-    }
-
     /// `CKA_KEY_TYPE`
     pub(super) const fn key_type(self) -> KeyType {
         match self {
@@ -116,7 +107,12 @@ pub struct TokenKey {
 
 impl TokenKey {
     pub const fn kind(&self) -> KeyKind {
-        KeyKind::of_public(&self.public)
+        match self.public {
+            TokenPublic::Secp256k1(_) => KeyKind::Secp256k1,
+            TokenPublic::P256(_) => KeyKind::P256,
+            TokenPublic::Ed25519(_) => KeyKind::Ed25519,
+            TokenPublic::Rsa2048(_) => KeyKind::Rsa2048,
+        }
     }
 }
 

@@ -13,7 +13,7 @@ use uuid::Uuid;
 
 use super::{
     KeyKind, TokenError, TokenKey,
-    confinement::{Purpose, check_attributes},
+    confinement::{SIGNING, check_attributes},
     error::AttemptError,
     key::RSA_BITS,
 };
@@ -29,7 +29,7 @@ pub(super) fn private_key(
 ) -> Result<ObjectHandle, AttemptError> {
     let handle = only(session, id, ObjectClass::PRIVATE_KEY)?;
     check_type(session, handle, id, kind.key_type())?;
-    check_attributes(session, handle, id, Purpose::Signing)?;
+    check_attributes(session, handle, id, &SIGNING)?;
     Ok(handle)
 }
 
@@ -175,22 +175,12 @@ pub(super) fn decode_point(kind: KeyKind, der: &[u8]) -> Option<TokenPublic> {
 fn rsa_public_key(attributes: &[Attribute]) -> Option<TokenPublic> {
     let without_leading_zeros =
         |bytes: &[u8]| -> Vec<u8> { bytes.iter().copied().skip_while(|byte| *byte == 0).collect() };
-    let exponent = attributes.iter().find_map(|attribute| {
-        if let Attribute::PublicExponent(bytes) = attribute {
-            Some(without_leading_zeros(bytes))
-        } else {
-            None
-        }
-    })?;
-    let modulus = attributes.iter().find_map(|attribute| {
-        if let Attribute::Modulus(bytes) = attribute {
-            Some(without_leading_zeros(bytes))
-        } else {
-            None
-        }
-    })?;
-    if exponent != F4 {
+    // The library returns attributes in the order in which they were requested.
+    let [Attribute::PublicExponent(exponent), Attribute::Modulus(modulus)] = attributes else {
+        return None;
+    };
+    if without_leading_zeros(exponent) != F4 {
         return None;
     }
-    TokenPublic::rsa(modulus.try_into().ok()?)
+    TokenPublic::rsa(without_leading_zeros(modulus).try_into().ok()?)
 }

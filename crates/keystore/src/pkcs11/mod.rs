@@ -21,7 +21,6 @@ mod timed;
 mod wrapping;
 
 use std::{
-    num::NonZeroUsize,
     path::PathBuf,
     sync::{
         Condvar, Mutex, MutexGuard, PoisonError, RwLock,
@@ -34,7 +33,8 @@ use sha2::{Digest, Sha256};
 use strongroom_secrets::{RefusedPin, Secret, SecretText, read_secret_text};
 use uuid::Uuid;
 
-use connection::{Connection, start};
+use crate::TokenConfig;
+use connection::Connection;
 use error::AttemptError;
 pub use error::TokenError;
 pub use key::{KeyKind, TokenKey, WrappingKey};
@@ -50,25 +50,9 @@ const NO_ID: Uuid = Uuid::nil();
 /// For a proof that only this program checks, so the challenge needn't be random.
 const OWN_CHALLENGE: [u8; 32] = [0; 32];
 
-#[derive(Debug, Clone)]
-pub struct TokenSettings {
-    /// The vendor's PKCS#11 library.
-    pub module: PathBuf,
-    /// Slots can change their numbers, but labels stay.
-    pub label: String,
-    /// Needed if several tokens have the same label.
-    pub serial: Option<String>,
-    /// File with the user PIN, mode 0600.
-    pub pin_file: PathBuf,
-    /// Remembers a refused PIN, so that it isn't tried again after a restart.
-    pub refused_pin: PathBuf,
-    /// How many sessions are used at the same time.
-    pub sessions: NonZeroUsize,
-}
-
 /// Threads can share it by reference.
 pub struct Token {
-    settings: TokenSettings,
+    settings: TokenConfig,
     pin: Mutex<Pin>,
     refused_pin: RefusedPin,
     module: Pkcs11,
@@ -97,35 +81,13 @@ enum State {
 }
 
 impl Token {
-    /// Loads the library, finds the token and logs in.
-    pub fn open(settings: TokenSettings) -> Result<Self, TokenError> {
-        match Self::attach(settings)? {
-            (token, None) => Ok(token),
-            (_, Some(problem)) => Err(problem),
-        }
-    }
-
-    /// Like [`Token::open`], but also returns a token that can't be used yet, with the problem.
-    /// Each use of the token tries again, with a new PIN if its file was changed.
+    /// Loads the library without using the token, which could hang. Each use of the token tries to log in, with a new
+    /// PIN if its file was changed. The file `refused_pin` remembers a refused PIN over restarts.
     ///
     /// So a signer can start without its token. It may have other keys, and it is a witness. If a
     /// supervisor restarted it again and again, a wrong PIN would lock the token.
-    pub fn attach(settings: TokenSettings) -> Result<(Self, Option<TokenError>), TokenError> {
-        let mut token = Self::without_login(settings)?;
-        let started =
-            token.log_in(&mut token.pin(), |pin| start(&token.module, &token.settings, pin));
-        let (state, problem) = match started {
-            Ok(connection) => (State::Up(connection), None),
-            Err(error @ TokenError::PinRefused) => (State::PinRefused, Some(error)),
-            Err(error) => (State::Down, Some(error)),
-        };
-        token.connection = RwLock::new(ConnectionState { generation: 0, state });
-        Ok((token, problem))
-    }
-
-    /// Loads the library without using the token, which could hang.
-    pub fn without_login(settings: TokenSettings) -> Result<Self, TokenError> {
-        let refused_pin = RefusedPin::new(settings.refused_pin.clone(), &settings.label);
+    pub fn without_login(settings: TokenConfig, refused_pin: PathBuf) -> Result<Self, TokenError> {
+        let refused_pin = RefusedPin::new(refused_pin, &settings.label);
         let pin = Pin::read(&settings.pin_file, &refused_pin)?;
         if IS_OPEN.swap(true, Ordering::SeqCst) {
             return Err(TokenError::SecondToken);
@@ -215,7 +177,7 @@ impl Token {
         secret: &Secret,
     ) -> Result<Vec<u8>, TokenError> {
         self.run(key.id, &|connection, session| {
-            let handle = connection.wrapping_key(session, key.id)?;
+            let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
             wrapping::seal(session, handle, key.id, aad, secret)
         })
     }
@@ -229,7 +191,7 @@ impl Token {
         sealed: &[u8],
     ) -> Result<Secret, TokenError> {
         self.run(key.id, &|connection, session| {
-            let handle = connection.wrapping_key(session, key.id)?;
+            let handle = connection.handle(key.id, || wrapping::handle_of(session, key.id))?;
             wrapping::open(session, handle, key.id, aad, sealed)
         })
     }
@@ -256,7 +218,7 @@ impl Token {
     pub fn sign(&self, key: &TokenKey, message: &[u8]) -> Result<Vec<u8>, TokenError> {
         let kind = key.kind();
         let raw = self.run(key.id, &|connection, session| {
-            let handle = connection.private_key(session, key.id, kind)?;
+            let handle = connection.handle(key.id, || keys::private_key(session, key.id, kind))?;
             session.sign(&kind.signing(), handle, message).map_err(AttemptError::call("C_Sign"))
         })?;
         key::normalize_signature(&key.public, message, raw)
@@ -274,12 +236,12 @@ impl Token {
     fn run<T>(&self, id: Uuid, call: &Call<'_, T>) -> Result<T, TokenError> {
         let ran = match self.repeated(call) {
             // Unknown error codes may come from the library's state, and some libraries only find
-            // new keys after they are initialised again.
-            Err(AttemptError::Absent | AttemptError::Call { .. })
-                if self.disconnect_to_restart() =>
-            {
-                self.repeated(call)
-            }
+            // new or repaired keys after they are initialised again.
+            Err(
+                AttemptError::Absent
+                | AttemptError::Call { .. }
+                | AttemptError::Final(TokenError::KeyUnfit { .. }),
+            ) if self.disconnect_to_restart() => self.repeated(call),
             other => other,
         };
         ran.map_err(|error| error.into_error(id, &self.settings.label))
@@ -305,7 +267,7 @@ impl Token {
     ) -> Result<bool, TokenError> {
         let is_lost = match error {
             AttemptError::Final(_) => return Ok(false),
-            AttemptError::Absent => self.probe_once().is_err(),
+            AttemptError::Absent => !self.is_alive(),
             AttemptError::Down => true,
             AttemptError::PinRefused => {
                 let pin = self.pin();
@@ -322,14 +284,10 @@ impl Token {
         Ok(is_lost)
     }
 
-    fn probe_once(&self) -> Result<(), AttemptError> {
-        let connection = self.connection.read().unwrap_or_else(PoisonError::into_inner);
-        match &connection.state {
-            State::Up(connection) => {
-                connection.probe(&self.module).map_err(AttemptError::call("C_GetTokenInfo"))
-            }
-            State::Down | State::PinRefused => Err(AttemptError::Down),
-        }
+    /// Whether there is a connection whose token answers.
+    fn is_alive(&self) -> bool {
+        let current = self.connection.read().unwrap_or_else(PoisonError::into_inner);
+        matches!(&current.state, State::Up(connection) if connection.probe(&self.module).is_ok())
     }
 
     /// Runs a call once, with a session of the pool. After an error the session is closed.

@@ -22,7 +22,7 @@ use cryptoki::{
 use uuid::Uuid;
 
 use super::{
-    KeyKind, State, Token, TokenError, TokenKey, TokenSettings, connection::Connection,
+    KeyKind, State, Token, TokenConfig, TokenError, TokenKey, connection::Connection,
     key::SECP256K1, keys, possession_digest,
 };
 
@@ -61,15 +61,38 @@ fn with_token(name: &str, body: impl FnOnce(&Path)) {
     assert!(told.contains("1 passed"), "no test is called {name}");
 }
 
-fn settings(home: &Path) -> TokenSettings {
-    TokenSettings {
+fn settings(home: &Path) -> TokenConfig {
+    TokenConfig {
         module: PathBuf::from("/usr/lib/softhsm/libsofthsm2.so"),
         label: "strongroom".into(),
         serial: None,
         pin_file: home.join("pin"),
-        refused_pin: home.join("refused-pin"),
+        timeout_s: 3.try_into().unwrap(),
+        keep_alive_s: 30.try_into().unwrap(),
         sessions: NonZeroUsize::new(2).unwrap(),
     }
+}
+
+impl Token {
+    fn open(settings: TokenConfig) -> Result<Self, TokenError> {
+        match Self::attach(settings)? {
+            (token, None) => Ok(token),
+            (_, Some(problem)) => Err(problem),
+        }
+    }
+
+    /// Logs in as a signer does at its start. Also returns a token that can't be used yet, with the problem.
+    fn attach(settings: TokenConfig) -> Result<(Self, Option<TokenError>), TokenError> {
+        let refused_pin = settings.pin_file.with_file_name("refused-pin");
+        let token = Self::without_login(settings, refused_pin)?;
+        let problem = token.probe().err();
+        Ok((token, problem))
+    }
+}
+
+fn assert_no_token(problem: &TokenError) {
+    assert!(matches!(problem, TokenError::TokenUnavailable { .. }), "{problem:?}");
+    assert!(problem.to_string().contains("no token has the label"), "{problem}");
 }
 
 fn open(home: &Path) -> Token {
@@ -204,12 +227,12 @@ fn more_threads_than_sessions_can_sign() {
 #[test]
 fn a_process_opens_one_token_only() {
     with_token("a_process_opens_one_token_only", |home| {
-        let wrong = TokenSettings { label: "other".into(), ..settings(home) };
+        let wrong = TokenConfig { label: "other".into(), ..settings(home) };
         let refusal = Token::open(wrong).err().unwrap();
         assert!(refusal.to_string().contains("strongroom"), "{refusal}");
-        let wrong = TokenSettings { serial: Some("0".into()), ..settings(home) };
-        assert!(matches!(Token::open(wrong), Err(TokenError::NoToken { .. })));
-        let wrong = TokenSettings { module: "/nowhere.so".into(), ..settings(home) };
+        let wrong = TokenConfig { serial: Some("0".into()), ..settings(home) };
+        assert_no_token(&Token::open(wrong).err().unwrap());
+        let wrong = TokenConfig { module: "/nowhere.so".into(), ..settings(home) };
         assert!(matches!(Token::open(wrong), Err(TokenError::Module { .. })));
         let token = open(home);
         assert!(matches!(Token::open(settings(home)), Err(TokenError::SecondToken)));

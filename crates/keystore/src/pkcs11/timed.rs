@@ -4,12 +4,11 @@
 
 use std::{
     ops::Deref,
-    panic::{self, AssertUnwindSafe},
     sync::{
-        Arc, Condvar, Mutex, PoisonError,
-        atomic::{AtomicUsize, Ordering},
+        Arc, Mutex, MutexGuard, PoisonError,
+        mpsc::{self, RecvTimeoutError},
     },
-    thread,
+    thread::{self, JoinHandle},
     time::Duration,
 };
 
@@ -20,21 +19,8 @@ use super::{Token, TokenError};
 pub struct TimedToken {
     token: Arc<Token>,
     limit: Duration,
-    /// The number of calls that exceeded the limit and still run.
-    hanging: Arc<AtomicUsize>,
-}
-
-/// Where a call leaves its answer.
-struct AnswerSlot<T> {
-    state: Mutex<CallState<T>>,
-    answered: Condvar,
-}
-
-enum CallState<T> {
-    Running,
-    Answered(T),
-    /// The caller doesn't wait any more.
-    Abandoned,
+    /// The threads of calls that exceeded the limit.
+    hanging: Arc<Mutex<Vec<JoinHandle<()>>>>,
 }
 
 impl TimedToken {
@@ -62,44 +48,43 @@ impl TimedToken {
         &self,
         work: impl FnOnce(&Token) -> Result<T, TokenError> + Send + 'static,
     ) -> Result<T, TokenError> {
-        let hanging = self.hanging.load(Ordering::SeqCst);
+        let hanging = self.hanging_calls().len();
         if hanging > 0 {
             return Err(
                 self.unavailable(format!("{hanging} earlier calls of its library still hang"))
             );
         }
-        let slot = Arc::new(AnswerSlot {
-            state: Mutex::new(CallState::Running),
-            answered: Condvar::new(),
-        });
+        let (sender, receiver) = mpsc::channel();
         let token = Arc::clone(&self.token);
-        let hanging_calls = Arc::clone(&self.hanging);
-        let answer_slot = Arc::clone(&slot);
         let started = thread::Builder::new().name("token".to_owned()).spawn(move || {
-            // A panic must be reported too, or the call would count as hanging forever.
-            let answer = panic::catch_unwind(AssertUnwindSafe(|| work(&token)));
-            let answer = answer.unwrap_or_else(|_| {
-                let label = token.label().to_owned();
-                Err(TokenError::TokenUnavailable { label, what: "the call panicked".to_owned() })
-            });
+            let answer = work(&token);
             // Dropped before the answer is given: the last reference finalises the library, which
             // must not happen here while the process ends.
             drop(token);
-            if !answer_slot.put(answer) {
-                hanging_calls.fetch_sub(1, Ordering::SeqCst);
+            if sender.send(answer).is_err() {
                 tracing::warn!("a call of the token that hung has returned");
             }
         });
-        started.map_err(|error| {
+        let call = started.map_err(|error| {
             self.unavailable(format!("can't start a thread for the call: {error}"))
         })?;
-        let abandon = || {
-            self.hanging.fetch_add(1, Ordering::SeqCst);
-        };
-        match slot.take(self.limit, abandon) {
-            Some(answer) => answer,
-            None => Err(self.unavailable(format!("it did not answer within {:?}", self.limit))),
+        match receiver.recv_timeout(self.limit) {
+            Ok(answer) => answer,
+            Err(RecvTimeoutError::Disconnected) => {
+                Err(self.unavailable("the call panicked".into()))
+            }
+            Err(RecvTimeoutError::Timeout) => {
+                self.hanging_calls().push(call);
+                Err(self.unavailable(format!("it did not answer within {:?}", self.limit)))
+            }
         }
+    }
+
+    /// Returns the calls that exceeded the limit and still run.
+    fn hanging_calls(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
+        let mut calls = self.hanging.lock().unwrap_or_else(PoisonError::into_inner);
+        calls.retain(|call| !call.is_finished());
+        calls
     }
 
     fn unavailable(&self, what: String) -> TokenError {
@@ -113,34 +98,5 @@ impl Deref for TimedToken {
 
     fn deref(&self) -> &Token {
         &self.token
-    }
-}
-
-impl<T> AnswerSlot<T> {
-    /// Returns whether the caller still waits.
-    fn put(&self, answer: T) -> bool {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        if matches!(*state, CallState::Abandoned) {
-            return false;
-        }
-        *state = CallState::Answered(answer);
-        self.answered.notify_one();
-        true
-    }
-
-    /// Waits for the answer. Calls `abandon` under the lock if the time is over, so that a call counts
-    /// as hanging before its thread can count it as returned.
-    fn take(&self, limit: Duration, abandon: impl FnOnce()) -> Option<T> {
-        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
-        let running = |state: &mut CallState<T>| matches!(state, CallState::Running);
-        let (mut state, _) = self
-            .answered
-            .wait_timeout_while(state, limit, running)
-            .unwrap_or_else(PoisonError::into_inner);
-        if let CallState::Answered(answer) = std::mem::replace(&mut *state, CallState::Abandoned) {
-            return Some(answer);
-        }
-        abandon();
-        None
     }
 }

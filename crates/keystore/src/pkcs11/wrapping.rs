@@ -16,7 +16,7 @@ use uuid::Uuid;
 
 use super::{
     TokenError, WrappingKey,
-    confinement::{Purpose, check_attributes},
+    confinement::{WRAPPING, check_attributes},
     error::AttemptError,
     keys::{attributes, check_type, only},
 };
@@ -43,9 +43,10 @@ pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, Attemp
             return Err(TokenError::SeveralWrappingKeys { label, count }.into());
         }
     };
-    let id = attributes(session, handle, &[AttributeType::Id])?.into_iter().find_map(|attribute| {
-        if let Attribute::Id(bytes) = attribute { Uuid::from_slice(&bytes).ok() } else { None }
-    });
+    let id = match attributes(session, handle, &[AttributeType::Id])?.as_slice() {
+        [Attribute::Id(bytes)] => Uuid::from_slice(bytes).ok(),
+        _ => None,
+    };
     let what = "the key's CKA_ID is not a UUID";
     let id = id.ok_or(TokenError::KeyUnfit { id: Uuid::nil(), what })?;
     handle_of(session, id)?;
@@ -56,7 +57,7 @@ pub(super) fn find(session: &Session, label: &str) -> Result<WrappingKey, Attemp
 pub(super) fn handle_of(session: &Session, id: Uuid) -> Result<ObjectHandle, AttemptError> {
     let handle = only(session, id, ObjectClass::SECRET_KEY)?;
     check_type(session, handle, id, KeyType::AES)?;
-    check_attributes(session, handle, id, Purpose::Wrapping)?;
+    check_attributes(session, handle, id, &WRAPPING)?;
     let length = attributes(session, handle, &[AttributeType::ValueLen])?;
     if length == [Attribute::ValueLen(Ulong::from(KEY_BYTES))] {
         return Ok(handle);
@@ -115,17 +116,8 @@ pub(super) fn seal(
     aad: &[u8],
     secret: &Secret,
 ) -> Result<Vec<u8>, AttemptError> {
-    let mut nonce = [0; NONCE_BYTES];
-    // Created here, because only some tokens create one. Random nonces are safe for up to 2^32
-    // secrets (NIST SP 800-38D, section 8.3).
-    OsRng.fill_bytes(&mut nonce);
-    let authenticated = authenticated_data(id, aad);
-    // The library borrows the nonce mutably, and the result contains the original.
-    let mut nonce_copy = nonce;
-    let mechanism = gcm(&mut nonce_copy, &authenticated)?;
-    let ciphertext = session
-        .encrypt(&mechanism, handle, secret.expose())
-        .map_err(AttemptError::call("C_Encrypt"))?;
+    let (nonce, ciphertext) =
+        encrypt(session, handle, &authenticated_data(id, aad), secret.expose())?;
     let sealed = [&[FORMAT], id.as_bytes().as_slice(), &nonce, &ciphertext].concat();
     if open(session, handle, id, aad, &sealed)? == *secret {
         return Ok(sealed);
@@ -164,6 +156,24 @@ fn split_key_id(sealed: &[u8]) -> Option<(Uuid, &[u8])> {
     (*format == FORMAT).then(|| (Uuid::from_bytes(*id), rest))
 }
 
+/// Returns the nonce and the ciphertext.
+fn encrypt(
+    session: &Session,
+    handle: ObjectHandle,
+    authenticated: &[u8],
+    plaintext: &[u8],
+) -> Result<([u8; NONCE_BYTES], Vec<u8>), AttemptError> {
+    let mut nonce = [0; NONCE_BYTES];
+    // Created here, because only some tokens create one. Random nonces are safe for up to 2^32
+    // secrets (NIST SP 800-38D, section 8.3).
+    OsRng.fill_bytes(&mut nonce);
+    // The library borrows the nonce mutably, and the result contains the original.
+    let mut nonce_copy = nonce;
+    let ciphertext = GcmParams::new(&mut nonce_copy, authenticated, Ulong::from(TAG_BITS))
+        .and_then(|gcm| session.encrypt(&Mechanism::AesGcm(gcm), handle, plaintext));
+    Ok((nonce, ciphertext.map_err(AttemptError::call("C_Encrypt"))?))
+}
+
 fn decrypt(
     session: &Session,
     handle: ObjectHandle,
@@ -177,30 +187,17 @@ fn decrypt(
 }
 
 /// Tokens return different codes for changed data, even general errors.
-#[expect(clippy::wildcard_enum_match_arm, reason = "the library's codes; ours are listed")]
 const fn may_be_forged(error: &Error) -> bool {
-    match error {
-        Error::Pkcs11(code, _) => matches!(
-            code,
-            RvError::GeneralError
-                | RvError::FunctionFailed
-                | RvError::EncryptedDataInvalid
-                | RvError::EncryptedDataLenRange
-        ),
-        _ => false,
-    }
+    use RvError::{EncryptedDataInvalid, EncryptedDataLenRange, FunctionFailed, GeneralError};
+    let Error::Pkcs11(code, _) = error else { return false };
+    matches!(code, GeneralError | FunctionFailed | EncryptedDataInvalid | EncryptedDataLenRange)
 }
 
 /// Whether the key can decrypt what it has just encrypted. Then the other data is wrong, not the
 /// connection.
 fn key_works(session: &Session, handle: ObjectHandle, id: Uuid) -> Result<bool, AttemptError> {
-    let mut nonce = [0; NONCE_BYTES];
-    OsRng.fill_bytes(&mut nonce);
     let authenticated = authenticated_data(id, b"whether the key works");
-    let mut nonce_copy = nonce;
-    let mechanism = gcm(&mut nonce_copy, &authenticated)?;
-    let ciphertext =
-        session.encrypt(&mechanism, handle, &[0; 16]).map_err(AttemptError::call("C_Encrypt"))?;
+    let (nonce, ciphertext) = encrypt(session, handle, &authenticated, &[0; 16])?;
     Ok(decrypt(session, handle, nonce, &authenticated, &ciphertext).is_ok())
 }
 
@@ -208,14 +205,6 @@ fn secret_keys_labelled(session: &Session, label: &str) -> Result<Vec<ObjectHand
     let template =
         [Attribute::Class(ObjectClass::SECRET_KEY), Attribute::Label(label.as_bytes().to_vec())];
     session.find_objects(&template).map_err(AttemptError::call("C_FindObjects"))
-}
-
-fn gcm<'a>(
-    nonce: &'a mut [u8; NONCE_BYTES],
-    authenticated: &'a [u8],
-) -> Result<Mechanism<'a>, AttemptError> {
-    let parameters = GcmParams::new(nonce, authenticated, Ulong::from(TAG_BITS));
-    Ok(Mechanism::AesGcm(parameters.map_err(AttemptError::call("CK_GCM_PARAMS"))?))
 }
 
 /// The authenticated data: this module's purpose, the key's id and the caller's context.

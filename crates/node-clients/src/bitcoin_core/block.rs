@@ -8,12 +8,12 @@
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::value::RawValue;
 use std::collections::BTreeSet;
-use strongroom_chains::bitcoin::{Chain, Destination, address_of_script};
+use strongroom_chains::bitcoin::{Chain, Destination, address_of_script, decode_signed};
 use strongroom_domain::deposit::{BlockRef, MAX_SENDERS, Origin};
 use strongroom_domain::wallet::OutPoint;
-use strongroom_domain::{Address, Amount};
+use strongroom_domain::{Address, Amount, Bytes, Rounding};
 
-use super::amount::{Fraction, base_units};
+use super::amount::base_units;
 use crate::hash::Hash;
 use crate::port::{self, Arrival, IsOurs};
 
@@ -76,9 +76,29 @@ pub struct Transaction {
     /// For each input, the destination whose coins it has spent. `None` if neither the node nor the input tells it.
     pub spent: Vec<Option<Destination>>,
     pub outputs: Vec<Output>,
+    /// Its bytes, if the node has sent them. On Bitcoin Cash every transaction of a [`Block`] has them.
+    pub raw: Option<Bytes>,
 }
 
 impl Transaction {
+    /// Keeps only outputs that have the same address in the transaction's bytes. There, CashTokens are a prefix of the
+    /// script, which then has no address. bchd hides that prefix in its JSON.
+    fn remove_cashtokens(&mut self, chain: &Chain) -> Result<(), String> {
+        let raw = self.raw.as_ref().ok_or_else(|| {
+            format!("transaction {} lacks the field hex, which shows CashTokens", self.id)
+        })?;
+        let Ok(signed) = decode_signed(chain, raw.as_slice()) else {
+            tracing::error!(transaction = self.id, "an unreadable transaction isn't credited");
+            self.outputs.clear();
+            return Ok(());
+        };
+        self.outputs.retain(|output| {
+            let paid = usize::try_from(output.index).ok().and_then(|index| signed.pays.get(index));
+            paid.is_some_and(|(to, _)| *to == address_of_script(chain, &output.script_pubkey))
+        });
+        Ok(())
+    }
+
     /// The addresses of all inputs. `None` if one is unknown, or if there are too many.
     fn paid_by(&self, chain: &Chain) -> Option<BTreeSet<Address>> {
         let senders = self.spent.iter().map(|spent| spent.as_ref()?.address(chain).ok());
@@ -112,6 +132,7 @@ pub(super) struct Response {
 #[derive(Deserialize)]
 pub(super) struct TransactionResponse {
     txid: Hash,
+    hex: Option<String>,
     vin: Vec<InputResponse>,
     vout: Vec<OutputResponse>,
 }
@@ -164,20 +185,24 @@ struct OutputResponse {
 
 impl OutputResponse {
     fn read(self) -> Option<Output> {
-        let value = base_units(self.value?.get(), Fraction::Refuse).ok()?;
+        let value = base_units(self.value?.get(), Rounding::Refuse).ok()?;
         let script_pubkey = hex::decode(&self.script?.hex).ok()?;
         Some(Output { index: self.n?, value, script_pubkey })
     }
 }
 
 #[derive(Deserialize)]
-struct ScriptResponse {
-    hex: String,
+pub(super) struct ScriptResponse {
+    pub(super) hex: String,
 }
 
 /// `None` if the block is not on the best chain. Bitcoin Core reports -1 confirmations for such
 /// blocks.
-pub(super) fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
+pub(super) fn read(
+    response: Response,
+    expected: &str,
+    chain: &Chain,
+) -> Result<Option<Block>, String> {
     let Hash(hash) = response.hash;
     if hash != expected {
         return Err(format!("asked for block {expected}, but the answer is block {hash}"));
@@ -185,13 +210,14 @@ pub(super) fn read(response: Response, expected: &str) -> Result<Option<Block>, 
     if response.confirmations < 1 {
         return Ok(None);
     }
-    let transactions = response
-        .core
-        .or(response.btcd)
-        .ok_or("the fields tx and rawtx are both missing")?
-        .into_iter()
-        .map(transaction)
-        .collect();
+    let listed =
+        response.core.or(response.btcd).ok_or("the fields tx and rawtx are both missing")?;
+    let mut transactions: Vec<_> = listed.into_iter().map(transaction).collect();
+    if chain.cash {
+        for transaction in &mut transactions {
+            transaction.remove_cashtokens(chain)?;
+        }
+    }
     let previous = response.previous.map(|hash| hash.0);
     Ok(Some(Block { height: response.height, hash, previous, transactions }))
 }
@@ -215,14 +241,21 @@ pub(super) fn transaction(response: TransactionResponse) -> Transaction {
             tracing::error!(transaction = id, "an unreadable output isn't credited");
         }
     }
-    Transaction { id, inputs: inputs.collect(), spent, outputs }
+    let raw = response.hex.and_then(|text| hex::decode(text).ok()).map(Bytes);
+    Transaction { id, inputs: inputs.collect(), spent, outputs, raw }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{Response, read};
+    use super::{Block, Chain, Response};
+    use serde_json::json;
+    use strongroom_domain::Network;
 
     const HASH: &str = "6958dce1e800ad1ae807a6d54e2d954cae1bd347b255eb7f53d33b88d7cd172b";
+
+    fn read(response: Response, expected: &str) -> Result<Option<Block>, String> {
+        super::read(response, expected, Chain::of(Network::LITECOIN_REGTEST).unwrap())
+    }
 
     fn response(vin: &str, vout: &str, confirmations: i64) -> Response {
         serde_json::from_str(&format!(
@@ -254,6 +287,29 @@ mod tests {
             let block = read(response("", &output(more), 1), HASH).unwrap().unwrap();
             assert_eq!(block.transactions[0].outputs.len(), count, "{more}");
         }
+    }
+
+    #[test]
+    fn cashtokens_that_bchd_hides_are_found_in_the_bytes() {
+        let script = format!("76a914{}88ac", "75".repeat(20));
+        let input = format!("01{HASH}0000000000ffffffff");
+        let coin = "00e1f50500000000";
+        let raw = format!("02000000{input}02{coin}3cef{HASH}1007{script}{coin}19{script}00000000");
+        let vout = [0, 1].map(|n| json!({ "value": 1, "n": n, "scriptPubKey": { "hex": script } }));
+        let indexes = |raw: Option<&str>| {
+            let transaction = json!({ "txid": HASH, "hex": raw, "vin": [], "vout": vout });
+            let block =
+                json!({ "hash": HASH, "confirmations": 1, "height": 2, "rawtx": [transaction] });
+            let chain = Chain::of(Network::BITCOIN_CASH_REGTEST).unwrap();
+            let response = serde_json::from_str(&block.to_string()).unwrap();
+            let block = super::read(response, HASH, chain).ok()?.unwrap();
+            Some(
+                block.transactions[0].outputs.iter().map(|output| output.index).collect::<Vec<_>>(),
+            )
+        };
+        assert_eq!(indexes(Some(&raw)), Some(vec![1]));
+        assert_eq!(indexes(Some("00")), Some(vec![]));
+        assert_eq!(indexes(None), None);
     }
 
     #[test]

@@ -27,6 +27,9 @@
 //!   spending one would burn its tokens.
 //! - `estimatesmartfee` is missing, and `estimatefee` returns the same as `getmempoolinfo`.
 //! - `scantxoutset` doesn't report the block of its result.
+//!
+//! bchd, another node of Bitcoin Cash, answers like btcd. Its JSON shows an output with CashTokens as plain coins, so
+//! the client looks for tokens in each transaction's bytes.
 
 mod amount;
 mod block;
@@ -36,24 +39,23 @@ mod status;
 mod transaction;
 mod unspent;
 
-use std::sync::Arc;
-
+use crate::{
+    Answer, ChainNode, Endpoint, Holdings, IsOurs, NodeError, RejectionReason, ScanScope,
+    Submission, TransactionStatus,
+    error::absent_if,
+    hash::Hash,
+    port,
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, MIB, Transport},
+    verdict::interpret,
+};
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::bitcoin::{Chain, Quote};
-use strongroom_chains::{self as chains, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::wallet::{OutPoint, SingleUse};
-use strongroom_domain::{Address, Bytes, Network, Tokens};
-
-use crate::hash::Hash;
-use crate::identity::ChainIdentity;
-use crate::port;
-use crate::progress::ScanProgress;
-use crate::transport::{MIB, Repeat, Transport};
-use crate::{
-    Answer, ChainNode, ConnectError, Endpoint, Holdings, IsOurs, Items, NodeError, Submission,
-    TransactionStatus,
+use strongroom_chains::{self as chains, SignedTx, bitcoin::Chain};
+use strongroom_domain::{
+    Bytes, Tokens,
+    deposit::BlockRef,
+    wallet::{OutPoint, SingleUse},
 };
 
 pub use block::{Block, Output, Transaction};
@@ -61,51 +63,25 @@ pub use block::{Block, Output, Transaction};
 pub struct BitcoinNode {
     rpc: Transport,
     chain: &'static Chain,
-    identity: ChainIdentity,
     /// The progress of [`ChainNode::look_up`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(BitcoinNode::new(endpoint, Chain::of(network)?)?))
 }
 
 impl BitcoinNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: &'static Chain) -> Result<Self, NodeError> {
+        let blocks = [(0, chain.genesis)].into_iter().chain(chain.split);
+        let landmarks = blocks.map(|(height, hash)| Landmark {
+            method: "getblockhash",
+            params: json!([height]),
+            read: |answer| Hash::deserialize(answer).ok().map(|hash| hash.0),
+            expected: hash.to_owned(),
+        });
+        let mut rpc = Transport::new(endpoint, Dialect::JsonRpc("1.0"), landmarks.collect())?;
         // With verbosity 2, a block of 32 MB has about 300 MB. A list of UTXOs can be as long, because strangers
         // can pay any number of small ones to our addresses.
-        let rpc = Transport::new(endpoint, "1.0")?.with_body_limit(512 * MIB);
-        Ok(Self {
-            rpc,
-            chain,
-            identity: ChainIdentity::default(),
-            progress: ScanProgress::default(),
-        })
-    }
-
-    /// Checks that the node has the blocks that only this network has. Every other method does it
-    /// too, once and after every outage. Call this when the server starts, to refuse a wrong node
-    /// early.
-    pub async fn check_chain(&self) -> Result<(), NodeError> {
-        for (height, expected) in [(0, self.chain.genesis)].into_iter().chain(self.chain.split) {
-            let request = self.rpc.call("getblockhash", json!([height]), Repeat::Idempotent);
-            let Some(Hash(hash)) = above_tip_is_absent(request.await)? else {
-                let reason =
-                    format!("it has not loaded block {height} yet, which identifies its network");
-                return Err(self.rpc.unavailable(reason));
-            };
-            if hash != expected {
-                let node = self.rpc.name().to_owned();
-                let expected = expected.to_owned();
-                return Err(NodeError::WrongChain { node, expected, actual: hash });
-            }
-        }
-        self.identity.confirm();
-        Ok(())
+        rpc.body_limit = 512 * MIB;
+        Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 
     /// The last block of the best chain.
@@ -116,14 +92,16 @@ impl BitcoinNode {
             #[serde(rename = "bestblockhash")]
             best: Hash,
         }
-        let info: ChainInfo = self.ask("getblockchaininfo", json!([])).await?;
+        let info: ChainInfo = self.rpc.ask("getblockchaininfo", json!([])).await?;
         Ok(BlockRef { height: info.blocks, hash: info.best.0 })
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<String>, NodeError> {
-        let answer = self.ask::<Hash>("getblockhash", json!([height])).await;
-        Ok(above_tip_is_absent(answer)?.map(|hash| hash.0))
+        let answer = self.rpc.ask::<Hash>("getblockhash", json!([height])).await;
+        let is_above_tip =
+            |code, message: &str| code == -8 || (code == -1 && message.contains("out of range"));
+        Ok(absent_if(answer, is_above_tip)?.map(|hash| hash.0))
     }
 
     /// The block with this hash. `None` if the node doesn't have it, or it is not on the best
@@ -131,66 +109,23 @@ impl BitcoinNode {
     pub async fn block(&self, hash: &str) -> Result<Option<Block>, NodeError> {
         // With 3, Bitcoin Core also says what each input has spent. Litecoin Core takes it for 2.
         let verbosity = if self.chain.cash { 2 } else { 3 };
-        let answer = self.ask("getblock", json!([hash, verbosity])).await;
+        let answer = self.rpc.ask("getblock", json!([hash, verbosity])).await;
         let Some(response) = off_chain_is_absent(answer)? else { return Ok(None) };
-        block::read(response, hash).map_err(|reason| self.rpc.malformed("getblock", &reason))
-    }
-
-    /// The fee rate for a confirmation within `target` blocks. Never below the node's relay
-    /// minimum.
-    pub async fn fee_rate(&self, target: u16) -> Result<Quote, NodeError> {
-        fees::fee_rate(self, target).await
-    }
-
-    /// The transaction that created a UTXO. `None` if the node has no such UTXO.
-    pub async fn previous(&self, coin: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
-        transaction::previous(self, coin).await
-    }
-
-    /// A transaction in the memory pool or a block. `since` as in [`Self::transaction_status`].
-    pub async fn transaction(&self, id: &str, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
-        transaction::by_id(self, id, since).await
-    }
-
-    /// Whether the UTXO exists and nothing in the memory pool spends it.
-    pub async fn is_unspent(&self, coin: &OutPoint) -> Result<bool, NodeError> {
-        transaction::is_unspent(self, coin).await
-    }
-
-    /// See [`ChainNode::status`]. Without a transaction index this takes one call for each block
-    /// from the tip down to 100 blocks below `since`.
-    pub async fn transaction_status(
-        &self,
-        id: &str,
-        since: u64,
-    ) -> Result<TransactionStatus, NodeError> {
-        status::of(self, id, since).await
+        let block = block::read(response, hash, self.chain);
+        block.map_err(|reason| self.rpc.malformed("getblock", &reason))
     }
 
     /// See [`ChainNode::submit`].
     pub async fn submit(&self, signed: &SignedTx, since: u64) -> Result<Submission, NodeError> {
         const METHOD: &str = "sendrawtransaction";
-        self.ensure_chain().await?;
-        let sent = self.rpc.call(METHOD, json!([signed.raw]), Repeat::Never).await;
-        let sent: Result<Hash, NodeError> = self.identity.observe(sent);
-        match sent {
-            Ok(Hash(id)) => self.rpc.accepted(METHOD, &id, signed),
-            Err(error) => rejection::interpret(self, error, &signed.id, since).await,
-        }
-    }
-
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() { Ok(()) } else { self.check_chain().await }
-    }
-
-    /// Calls a method that is safe to repeat, after checking the node's chain.
-    async fn ask<T: serde::de::DeserializeOwned>(
-        &self,
-        method: &str,
-        params: serde_json::Value,
-    ) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        self.identity.observe(self.rpc.call(method, params, Repeat::Idempotent).await)
+        let submission = match self.rpc.ask_once(METHOD, json!([signed.raw]), None).await {
+            Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
+            Err(error) => interpret(error, rejection::verdict)?,
+        };
+        // If all outputs of a confirmed transaction are spent, nodes return the same error as for spent inputs.
+        let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
+            && self.transaction_status(&signed.id, since).await? != TransactionStatus::Unknown;
+        Ok(if is_confirmed { Submission::AlreadyKnown } else { submission })
     }
 }
 
@@ -231,22 +166,12 @@ impl ChainNode for BitcoinNode {
     }
 
     fn spender<'a>(&'a self, used: &'a SingleUse, since: u64) -> Answer<'a, Option<Bytes>> {
-        match used {
-            SingleUse::Output(spent) => Box::pin(transaction::spender(self, spent, since)),
-            SingleUse::Nonce(_) | SingleUse::Receipt(_) | SingleUse::Transaction(_) => {
-                Box::pin(async { Ok(None) })
-            }
-        }
+        let SingleUse::Output(spent) = used else { return Box::pin(async { Ok(None) }) };
+        Box::pin(transaction::spender(self, spent, since))
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        _tokens: &'a Tokens,
-        _items: &'a Items,
-        _height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(unspent::scan(self, addresses))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(unspent::scan(self, scope.addresses))
     }
 
     fn look_up<'a>(&'a self, coins: &'a [OutPoint]) -> Answer<'a, Option<Holdings>> {
@@ -258,25 +183,6 @@ impl ChainNode for BitcoinNode {
     }
 }
 
-/// Converts errors that mean "not found" to `None`.
-fn absent_if<T>(
-    answer: Result<T, NodeError>,
-    means_absent: impl Fn(i64, &str) -> bool,
-) -> Result<Option<T>, NodeError> {
-    match answer {
-        Ok(value) => Ok(Some(value)),
-        Err(NodeError::Rejected { code, message, .. }) if means_absent(code, &message) => Ok(None),
-        Err(error) => Err(error),
-    }
-}
-
-/// Returns `None` if there is no block at the requested height yet.
-fn above_tip_is_absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
-    absent_if(answer, |code, message| {
-        code == -8 || (code == -1 && message.contains("out of range"))
-    })
-}
-
 /// Returns `None` if the requested block is unknown (-5), or not on the best chain (btcd).
 fn off_chain_is_absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
     absent_if(answer, |code, message| {
@@ -286,12 +192,6 @@ fn off_chain_is_absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, Nod
 
 /// Whether the node lacks the method. btcd has two errors for this.
 fn is_unsupported(error: &NodeError) -> bool {
-    match error {
-        NodeError::Rejected { code, message, .. } => {
-            *code == -32601 || (*code == -1 && message.contains("unimplemented"))
-        }
-        NodeError::Unavailable { .. }
-        | NodeError::Malformed { .. }
-        | NodeError::WrongChain { .. } => false,
-    }
+    let NodeError::Rejected { code, message, .. } = error else { return false };
+    *code == -32601 || (*code == -1 && message.contains("unimplemented"))
 }

@@ -1,8 +1,7 @@
 //! Interprets a node's refusal of a transaction. Unknown errors stay errors, and the caller tries
 //! again.
 
-use super::BitcoinNode;
-use crate::{NodeError, Rejection, RejectionReason, Submission, TransactionStatus};
+use crate::{RejectionReason, verdict::Verdict};
 
 /// From Bitcoin Core's `rpc/protocol.h`. btcd uses the same codes.
 const DESERIALIZATION: i64 = -22;
@@ -10,47 +9,15 @@ const VERIFY_ERROR: i64 = -25;
 const VERIFY_REJECTED: i64 = -26;
 const ALREADY_IN_CHAIN: i64 = -27;
 
-pub(super) async fn interpret(
-    node: &BitcoinNode,
-    error: NodeError,
-    id: &str,
-    since: u64,
-) -> Result<Submission, NodeError> {
-    let NodeError::Rejected { code, message, .. } = &error else { return Err(error) };
-    let verdicts = [DESERIALIZATION, VERIFY_ERROR, VERIFY_REJECTED, ALREADY_IN_CHAIN];
-    if !verdicts.contains(code) {
-        return Err(error);
-    }
-    if is_known(*code, message) {
-        return Ok(Submission::AlreadyKnown);
-    }
-    let reason = reason(*code, message);
-    // If all outputs of a confirmed transaction are spent, nodes return the same error as for spent
-    // inputs.
-    if reason == RejectionReason::Superseded
-        && node.transaction_status(id, since).await? != TransactionStatus::Unknown
-    {
-        return Ok(Submission::AlreadyKnown);
-    }
-    Ok(Submission::Rejected(Rejection { reason, message: message.clone() }))
-}
-
-fn is_known(code: i64, message: &str) -> bool {
-    // btcd also uses -27 for transactions in the memory pool.
-    code == ALREADY_IN_CHAIN
-        || [
-            "txn-already-in-mempool",
-            "txn-already-known",
-            // The same transaction id with another witness, so with the same effect.
-            "txn-same-nonwitness-data-in-mempool",
-            // From btcd.
-            "already have transaction",
-        ]
-        .iter()
-        .any(|words| message.contains(words))
-}
-
-fn reason(code: i64, message: &str) -> RejectionReason {
+pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
+    const KNOWN: [&str; 4] = [
+        "txn-already-in-mempool",
+        "txn-already-known",
+        // The same transaction id with another witness, so with the same effect.
+        "txn-same-nonwitness-data-in-mempool",
+        // From btcd.
+        "already have transaction",
+    ];
     const SUPERSEDED: [&str; 4] = [
         "missingorspent",
         "missing-inputs",
@@ -58,8 +25,9 @@ fn reason(code: i64, message: &str) -> RejectionReason {
         // From btcd.
         "orphan transaction",
     ];
-    // The second text is btcd's.
-    const CONFLICTING: [&str; 2] = ["txn-mempool-conflict", "already spent in mempool"];
+    // The second text is btcd's, and the third is bchd's.
+    const CONFLICTING: [&str; 3] =
+        ["txn-mempool-conflict", "already spent in mempool", "already spent by transaction"];
     const TOO_CHEAP: [&str; 9] = [
         "min relay fee not met",
         "mempool min fee not met",
@@ -72,17 +40,31 @@ fn reason(code: i64, message: &str) -> RejectionReason {
         "insufficient fee rate",
         "rate limiter due to low fees",
     ];
-    if code == DESERIALIZATION {
-        return RejectionReason::Invalid;
+    if ![DESERIALIZATION, VERIFY_ERROR, VERIFY_REJECTED, ALREADY_IN_CHAIN].contains(&code) {
+        return None;
     }
     let says = |words: &[&str]| words.iter().any(|words| message.contains(words));
-    if says(&SUPERSEDED) {
-        RejectionReason::Superseded
-    } else if says(&CONFLICTING) {
-        RejectionReason::Conflicting
-    } else if says(&TOO_CHEAP) {
-        RejectionReason::FeeTooLow
-    } else {
-        RejectionReason::Invalid
+    // btcd also uses -27 for transactions in the memory pool.
+    if code == ALREADY_IN_CHAIN || says(&KNOWN) {
+        return Some(Verdict::Known);
+    }
+    Some(Verdict::No(match code {
+        DESERIALIZATION => RejectionReason::Invalid,
+        _ if says(&SUPERSEDED) => RejectionReason::Superseded,
+        _ if says(&CONFLICTING) => RejectionReason::Conflicting,
+        _ if says(&TOO_CHEAP) => RejectionReason::FeeTooLow,
+        _ => RejectionReason::Invalid,
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{RejectionReason, Verdict, verdict};
+
+    #[test]
+    fn bchds_conflict_is_not_taken_for_an_invalid_transaction() {
+        let message =
+            "TX rejected: output e6b0:0 already spent by transaction 31cb in the memory pool";
+        assert!(matches!(verdict(-26, message), Some(Verdict::No(RejectionReason::Conflicting))));
     }
 }

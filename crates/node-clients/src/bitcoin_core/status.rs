@@ -23,8 +23,8 @@ const MAX_SEARCHES: u32 = 3;
 
 /// The response to `getblock` with verbosity 1, and to `getblockheader`.
 #[derive(Deserialize)]
-struct Header {
-    height: u64,
+pub(super) struct Header {
+    pub(super) height: u64,
     confirmations: i64,
     #[serde(rename = "previousblockhash")]
     previous: Option<Hash>,
@@ -32,29 +32,32 @@ struct Header {
     tx: Vec<Hash>,
 }
 
-pub(super) async fn of(
-    node: &BitcoinNode,
-    id: &str,
-    since: u64,
-) -> Result<TransactionStatus, NodeError> {
-    let lowest = since.saturating_sub(REORG_MARGIN);
-    for _ in 0..MAX_SEARCHES {
-        if let Some(status) = indexed(node, id).await? {
-            return Ok(status);
+impl BitcoinNode {
+    /// See [`ChainNode::status`]. Without a transaction index this takes one call for each block
+    /// from the tip down to 100 blocks below `since`.
+    pub async fn transaction_status(
+        &self,
+        id: &str,
+        since: u64,
+    ) -> Result<TransactionStatus, NodeError> {
+        let lowest = since.saturating_sub(REORG_MARGIN);
+        for _ in 0..MAX_SEARCHES {
+            if let Some(status) = indexed(self, id).await? {
+                return Ok(status);
+            }
+            // Comes after the search of the memory pool, so that a transaction that has just left it is
+            // found in a block.
+            let tip = self.tip().await?;
+            if let Some(at) = search(self, id, &tip, lowest).await? {
+                return Ok(TransactionStatus::in_block(at, tip.height, true, None));
+            }
+            if self.tip().await? == tip {
+                return Ok(TransactionStatus::Unknown);
+            }
         }
-        // Comes after the search of the memory pool, so that a transaction that has just left it is
-        // found in a block.
-        let tip = node.tip().await?;
-        if let Some(inclusion) = search(node, id, &tip, lowest).await? {
-            return Ok(TransactionStatus::InBlock(inclusion));
-        }
-        if node.tip().await? == tip {
-            return Ok(TransactionStatus::Unknown);
-        }
+        let reason = format!("its chain changed {MAX_SEARCHES} times during a search for {id}");
+        Err(self.rpc.unavailable(reason))
     }
-    Err(node
-        .rpc
-        .unavailable(format!("its chain changed {MAX_SEARCHES} times during a search for {id}")))
 }
 
 /// Looks in the memory pool, and in the index if there is one.
@@ -63,24 +66,25 @@ async fn indexed(node: &BitcoinNode, id: &str) -> Result<Option<TransactionStatu
     struct Response {
         blockhash: Option<Hash>,
     }
-    let answer = node.ask::<Response>("getrawtransaction", json!([id, 1])).await;
+    let answer = node.rpc.ask::<Response>("getrawtransaction", json!([id, 1])).await;
     let block = match absent_if(answer, |code, _| code == -5)? {
         None => return Ok(None),
         Some(Response { blockhash: None }) => return Ok(Some(TransactionStatus::InMempool)),
         Some(Response { blockhash: Some(Hash(block)) }) => block,
     };
-    let answer = node.ask::<Header>("getblockheader", json!([block, true])).await;
+    let answer = node.rpc.ask::<Header>("getblockheader", json!([block, true])).await;
     // The index may still have a block that a reorganisation removed.
     let Some(header) = off_chain_is_absent(answer)? else { return Ok(None) };
     let Some(confirmations) = u64::try_from(header.confirmations).ok().filter(|n| *n > 0) else {
         return Ok(None);
     };
     let at = BlockRef { height: header.height, hash: block };
-    Ok(Some(TransactionStatus::InBlock(included(at, confirmations))))
-}
-
-fn included(at: BlockRef, confirmations: u64) -> Inclusion {
-    Inclusion { at, confirmations, succeeded: true, cost: None }
+    Ok(Some(TransactionStatus::InBlock(Inclusion {
+        at,
+        confirmations,
+        succeeded: true,
+        cost: None,
+    })))
 }
 
 /// Searches the blocks from the tip down to the height `lowest`.
@@ -89,11 +93,11 @@ async fn search(
     id: &str,
     tip: &BlockRef,
     lowest: u64,
-) -> Result<Option<Inclusion>, NodeError> {
+) -> Result<Option<BlockRef>, NodeError> {
     let mut next = Some(tip.hash.clone());
     let mut expected = tip.height;
     while let Some(block) = next {
-        let answer = node.ask::<Header>("getblock", json!([block, 1])).await;
+        let answer = node.rpc.ask::<Header>("getblock", json!([block, 1])).await;
         // The block has left the best chain. The caller notices that the tip has changed.
         let Some(header) = off_chain_is_absent(answer)? else { return Ok(None) };
         let height = header.height;
@@ -102,8 +106,7 @@ async fn search(
             return Err(node.rpc.malformed("getblock", &reason));
         }
         if header.tx.iter().any(|hash| hash.0 == id) {
-            let confirmations = (tip.height - height).saturating_add(1);
-            return Ok(Some(included(BlockRef { height, hash: block }, confirmations)));
+            return Ok(Some(BlockRef { height, hash: block }));
         }
         if height <= lowest {
             return Ok(None);

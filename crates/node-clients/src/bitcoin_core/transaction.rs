@@ -1,77 +1,74 @@
 //! Fetches whole transactions from nodes with and without a transaction index, also to find out who
 //! paid us. Callers compare the id, because a node could return another transaction.
 
-use std::{
-    collections::{BTreeMap, btree_map::Entry},
-    sync::Arc,
-};
-
-use serde::{Deserialize, de::IgnoredAny};
-use serde_json::{Value, json};
-use strongroom_chains::bitcoin::{Destination, address_of_script};
-use strongroom_domain::{Bytes, deposit::MAX_SENDERS, wallet::OutPoint};
-
 use super::{
     BitcoinNode, absent_if,
     block::{self, Block, Output, TransactionResponse},
     off_chain_is_absent,
-    status::{self, REORG_MARGIN},
+    status::{Header, REORG_MARGIN},
 };
 use crate::{IsOurs, NodeError, TransactionStatus, hash::Hash};
+use serde::{Deserialize, de::IgnoredAny};
+use serde_json::{Value, json};
+use std::{
+    collections::{BTreeMap, btree_map::Entry},
+    sync::Arc,
+};
+use strongroom_chains::bitcoin::{Destination, address_of_script};
+use strongroom_domain::{Bytes, deposit::MAX_SENDERS, wallet::OutPoint};
 
-/// Finds a transaction in the memory pool, the index, or the blocks that [`status`] searches.
-pub(super) async fn by_id(
-    node: &BitcoinNode,
-    id: &str,
-    since: u64,
-) -> Result<Option<Vec<u8>>, NodeError> {
-    if let Some(raw) = fetch(node, json!([id, 0])).await? {
-        return Ok(Some(raw));
+impl BitcoinNode {
+    /// A transaction in the memory pool or a block. `since` as in [`Self::transaction_status`].
+    pub async fn transaction(&self, id: &str, since: u64) -> Result<Option<Vec<u8>>, NodeError> {
+        if let Some(raw) = fetch(self, json!([id, 0])).await? {
+            return Ok(Some(raw));
+        }
+        let TransactionStatus::InBlock(place) = self.transaction_status(id, since).await? else {
+            return Ok(None);
+        };
+        fetch(self, json!([id, 0, place.at.hash])).await
     }
-    let TransactionStatus::InBlock(place) = status::of(node, id, since).await? else {
-        return Ok(None);
-    };
-    fetch(node, json!([id, 0, place.at.hash])).await
+
+    /// The transaction that created a UTXO. `None` if the node has no such UTXO.
+    pub async fn previous(&self, coin: &OutPoint) -> Result<Option<Vec<u8>>, NodeError> {
+        #[derive(Deserialize)]
+        struct Unspent {
+            bestblock: Hash,
+            confirmations: u64,
+        }
+        let id = &*coin.txid;
+        if let Some(raw) = fetch(self, json!([id, 0])).await? {
+            return Ok(Some(raw));
+        }
+        // Without an index, the UTXO's confirmations lead to the block.
+        let unspent: Option<Unspent> =
+            self.rpc.ask("gettxout", json!([id, coin.vout, true])).await?;
+        let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
+            return Ok(None);
+        };
+        let answer = self.rpc.ask::<Header>("getblockheader", json!([best, true])).await;
+        let Some(best) = off_chain_is_absent(answer)? else { return Ok(None) };
+        // A UTXO in the best block itself has one confirmation.
+        let Some(height) = best.height.saturating_add(1).checked_sub(deep) else { return Ok(None) };
+        let Some(block) = self.block_hash(height).await? else { return Ok(None) };
+        fetch(self, json!([id, 0, block])).await
+    }
+
+    /// Whether the UTXO exists and nothing in the memory pool spends it.
+    pub async fn is_unspent(&self, coin: &OutPoint) -> Result<bool, NodeError> {
+        let request = json!([&*coin.txid, coin.vout, true]);
+        let output: Option<IgnoredAny> = self.rpc.ask("gettxout", request).await?;
+        Ok(output.is_some())
+    }
 }
 
 /// `None` if the node doesn't find the transaction, also because a reorganisation removed its block.
 async fn fetch(node: &BitcoinNode, request: Value) -> Result<Option<Vec<u8>>, NodeError> {
     const METHOD: &str = "getrawtransaction";
-    let answer = node.ask::<String>(METHOD, request).await;
+    let answer = node.rpc.ask::<String>(METHOD, request).await;
     let Some(raw) = absent_if(answer, |code, _| code == -5)? else { return Ok(None) };
     let raw = hex::decode(raw);
     raw.map(Some).map_err(|_| node.rpc.malformed(METHOD, "it is not hexadecimal"))
-}
-
-/// Finds the transaction that created a UTXO. Without an index, the UTXO's confirmations lead to the
-/// block. `None` if there is no such UTXO, or a reorganisation moved it in the meantime.
-pub(super) async fn previous(
-    node: &BitcoinNode,
-    coin: &OutPoint,
-) -> Result<Option<Vec<u8>>, NodeError> {
-    #[derive(Deserialize)]
-    struct Unspent {
-        bestblock: Hash,
-        confirmations: u64,
-    }
-    #[derive(Deserialize)]
-    struct Header {
-        height: u64,
-    }
-    let id = &*coin.txid;
-    if let Some(raw) = fetch(node, json!([id, 0])).await? {
-        return Ok(Some(raw));
-    }
-    let unspent: Option<Unspent> = node.ask("gettxout", json!([id, coin.vout, true])).await?;
-    let Some(Unspent { bestblock: Hash(best), confirmations: deep @ 1.. }) = unspent else {
-        return Ok(None);
-    };
-    let answer = node.ask::<Header>("getblockheader", json!([best, true])).await;
-    let Some(best) = off_chain_is_absent(answer)? else { return Ok(None) };
-    // A UTXO in the best block itself has one confirmation.
-    let Some(height) = best.height.saturating_add(1).checked_sub(deep) else { return Ok(None) };
-    let Some(block) = node.block_hash(height).await? else { return Ok(None) };
-    fetch(node, json!([id, 0, block])).await
 }
 
 /// Finds out who made the payments to us, where neither the block nor an input says what it has spent:
@@ -116,7 +113,7 @@ pub(super) async fn name_senders(
 /// The outputs of a transaction in the node's index. Empty if it isn't there, or can't be read, because
 /// one odd transaction must not hold up the block.
 async fn outputs_of(node: &BitcoinNode, id: &str) -> Result<Vec<Output>, NodeError> {
-    match node.ask::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
+    match node.rpc.ask::<TransactionResponse>("getrawtransaction", json!([id, 1])).await {
         Ok(answer) => {
             let transaction = block::transaction(answer);
             Ok(if transaction.id == id { transaction.outputs } else { Vec::new() })
@@ -126,16 +123,9 @@ async fn outputs_of(node: &BitcoinNode, id: &str) -> Result<Vec<Output>, NodeErr
     }
 }
 
-/// Whether a UTXO exists and nothing in the memory pool spends it.
-pub(super) async fn is_unspent(node: &BitcoinNode, coin: &OutPoint) -> Result<bool, NodeError> {
-    let request = json!([&*coin.txid, coin.vout, true]);
-    let output: Option<IgnoredAny> = node.ask("gettxout", request).await?;
-    Ok(output.is_some())
-}
-
 /// Finds the confirmed transaction that spent an output, on networks where signatures change a
 /// transaction's id. Takes one call while no block spends the output, and otherwise searches blocks
-/// as [`status`] does.
+/// as [`BitcoinNode::transaction_status`] does.
 pub(super) async fn spender(
     node: &BitcoinNode,
     spent: &OutPoint,
@@ -145,7 +135,7 @@ pub(super) async fn spender(
         return Ok(None);
     }
     let request = json!([&*spent.txid, spent.vout, false]);
-    if node.ask::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
+    if node.rpc.ask::<Option<IgnoredAny>>("gettxout", request).await?.is_some() {
         return Ok(None);
     }
     let mut next = Some(node.tip().await?.hash);
@@ -155,7 +145,7 @@ pub(super) async fn spender(
         if let Some(spender) =
             block.transactions.iter().find(|transaction| transaction.inputs.contains(spent))
         {
-            return Ok(fetch(node, json!([spender.id, 0, hash])).await?.map(Bytes));
+            return Ok(spender.raw.clone());
         }
         next = block.previous.filter(|_| block.height > since.saturating_sub(REORG_MARGIN));
     }

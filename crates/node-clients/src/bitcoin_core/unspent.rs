@@ -5,20 +5,13 @@
 //! main network, and continues even if the caller has gone. It runs only one scan at a time. btcd
 //! lacks this call, so it is asked for each UTXO that the log knows (`gettxout`).
 
-use std::time::Duration;
-
+use super::{BitcoinNode, absent_if, amount::base_units, block::ScriptResponse, is_unsupported};
+use crate::{Held, Holdings, NodeError, hash::Hash};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{json, value::RawValue};
+use std::time::Duration;
 use strongroom_chains::bitcoin::address_of_script;
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::wallet::OutPoint;
-use strongroom_domain::{Address, Amount};
-
-use super::amount::{Fraction, base_units};
-use super::{BitcoinNode, absent_if, is_unsupported};
-use crate::hash::Hash;
-use crate::transport::Repeat;
-use crate::{Held, Holdings, NodeError};
+use strongroom_domain::{Address, Amount, Rounding, deposit::BlockRef, wallet::OutPoint};
 
 const SCAN: &str = "scantxoutset";
 const LOOK_UP: &str = "gettxout";
@@ -51,12 +44,7 @@ struct Output {
     confirmations: u64,
     value: Box<RawValue>,
     #[serde(rename = "scriptPubKey")]
-    script: Script,
-}
-
-#[derive(Deserialize)]
-struct Script {
-    hex: String,
+    script: ScriptResponse,
 }
 
 /// Scans the chain for the UTXOs of these addresses. `None` while the node is busy with another scan.
@@ -68,12 +56,9 @@ pub(super) async fn scan(
     let before = node.tip().await?;
     // Not repeated, because the node would still be busy with the first scan.
     let request = json!(["start", descriptors]);
-    let answer: Result<Response, NodeError> =
-        node.rpc.call_within(SCAN_TIME_LIMIT, SCAN, request, Repeat::Never).await;
-    // `observe` notes an outage, after which the node must prove again that it is on the right chain.
-    let answer = absent_if(node.identity.observe(answer), |code, message| {
-        code == -8 && message.contains("already in progress")
-    });
+    let answer = node.rpc.ask_once::<Response>(SCAN, request, Some(SCAN_TIME_LIMIT)).await;
+    let answer =
+        absent_if(answer, |code, message| code == -8 && message.contains("already in progress"));
     let Some(response) = answer? else { return Ok(None) };
     let malformed = |reason: &str| node.rpc.malformed(SCAN, reason);
     if !response.success {
@@ -107,7 +92,7 @@ fn utxo(
     script: &str,
     confirmations: u64,
 ) -> Result<Option<Held>, String> {
-    let amount = Amount::new(base_units(amount.get(), Fraction::Refuse)?.into());
+    let amount = Amount::new(base_units(amount.get(), Rounding::Refuse)?.into());
     let script = hex::decode(script).map_err(|_| "a script is not hexadecimal".to_owned())?;
     let asset = node.chain.network.native_asset();
     Ok(address_of_script(node.chain, &script).map(|address| {
@@ -131,7 +116,9 @@ pub(super) async fn look_up(
     for (number, coin) in coins.iter().enumerate() {
         node.progress.set(number, coins.len());
         let request = json!([&*coin.txid, coin.vout, false]);
-        let Some(output) = node.ask::<Option<Output>>(LOOK_UP, request).await? else { continue };
+        let Some(output) = node.rpc.ask::<Option<Output>>(LOOK_UP, request).await? else {
+            continue;
+        };
         let Output { confirmations, value, script } = output;
         let read = utxo(node, coin.clone(), &value, &script.hex, confirmations);
         held.extend(read.map_err(|reason| node.rpc.malformed(LOOK_UP, &reason))?);
@@ -156,6 +143,6 @@ async fn scan_progress(node: &BitcoinNode) -> Result<Option<u8>, NodeError> {
         progress: u8,
     }
     // Some versions require the list of addresses here too, but ignore it.
-    let status: Option<Status> = node.ask(SCAN, json!(["status", []])).await?;
+    let status: Option<Status> = node.rpc.ask(SCAN, json!(["status", []])).await?;
     Ok(status.map(|status| status.progress))
 }

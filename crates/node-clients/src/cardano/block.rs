@@ -1,18 +1,20 @@
 //! Blocks, and the outputs that pay us in them. An output counts as a whole or not at all, because whoever spends
 //! it must spend everything in it.
 
-use std::collections::{BTreeMap, BTreeSet};
-
-use serde::Deserialize;
-use strongroom_chains::cardano::asset_named;
-use strongroom_domain::deposit::{BlockRef, DepositSeen, MAX_SENDERS, Origin};
-use strongroom_domain::wallet::OutPoint;
-use strongroom_domain::{Address, Amount, Network, Spends, Sums, Tokens};
-
 use super::{BlockResponse, CardanoNode, TransactionResponse, absent};
-use crate::NodeError;
-use crate::hash::Hash;
-use crate::port::{Arrival, Block, Held, Holdings, IsOurs};
+use crate::{
+    NodeError, ScanScope,
+    hash::Hash,
+    port::{Arrival, Block, Held, Holdings, IsOurs},
+};
+use serde::Deserialize;
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_chains::cardano::asset_named;
+use strongroom_domain::{
+    Address, Amount, Network, Spends, Sums, Tokens,
+    deposit::{BlockRef, DepositSeen, MAX_SENDERS, Origin},
+    wallet::OutPoint,
+};
 
 /// An address that takes part in a block, and the transactions in which it does.
 #[derive(Deserialize)]
@@ -152,7 +154,7 @@ impl CardanoNode {
 
     /// The outputs that a transaction has spent and created.
     async fn contents(&self, id: &str) -> Result<Contents, NodeError> {
-        let missing = || self.api.unavailable(format!("it lacks the transaction {id}"));
+        let missing = || self.rpc.unavailable(format!("it lacks the transaction {id}"));
         let transaction: Option<TransactionResponse> = self.find(&format!("txs/{id}")).await?;
         let is_valid = transaction.ok_or_else(missing)?.valid_contract;
         let contents: Option<Contents> = self.find(&format!("txs/{id}/utxos")).await?;
@@ -170,7 +172,7 @@ impl CardanoNode {
         spends: &Spends,
         height: u64,
     ) -> Result<Option<String>, NodeError> {
-        let Spends::Coins(coins) = spends else { return Ok(None) };
+        let Spends::Utxos(coins) = spends else { return Ok(None) };
         for coin in coins {
             let outputs = self.contents(&coin.txid).await?.outputs;
             let spent = outputs.into_iter().find(|output| output.index == coin.vout);
@@ -187,11 +189,8 @@ impl CardanoNode {
     }
 
     /// The UTXOs of these addresses now. Nodes don't know earlier states.
-    pub(super) async fn utxos(
-        &self,
-        addresses: &[Address],
-        tokens: &Tokens,
-    ) -> Result<Option<Holdings>, NodeError> {
+    pub(super) async fn utxos(&self, scope: ScanScope<'_>) -> Result<Option<Holdings>, NodeError> {
+        let ScanScope { addresses, tokens, .. } = scope;
         let mut held = Vec::new();
         let mut heights = BTreeMap::new();
         for (number, address) in addresses.iter().enumerate() {
@@ -278,7 +277,7 @@ mod tests {
         let usdx: Asset = "cardano/usdx".parse().unwrap();
         let unit = format!("{}55534458", "ab".repeat(28));
         let id = format!("native:{unit}").parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([(usdx, token)].into());
         let paid = output(&unit, None);
         let sums = paid.sums(NETWORK, &tokens).unwrap();

@@ -4,46 +4,30 @@
 mod block;
 mod submission;
 
-use std::sync::Arc;
-
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use strongroom_chains::cardano::{Quote, has_script};
-use strongroom_chains::{self as chains, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Network, Spends, Tokens};
-
-use crate::hash::Hash;
-use crate::identity::ChainIdentity;
-use crate::port::{Answer, Block, Holdings, IsOurs};
-use crate::progress::ScanProgress;
-use crate::transport::{Repeat, Transport};
 use crate::{
-    ChainNode, ConnectError, Endpoint, Inclusion, Items, NodeError, Submission, TransactionStatus,
+    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    error::absent_if,
+    hash::Hash,
+    port::{Answer, Block, Holdings, IsOurs},
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, Transport},
 };
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json};
+use strongroom_chains::{
+    self as chains, SignedTx,
+    cardano::{Quote, has_script},
+};
+use strongroom_domain::{Address, Network, Spends, Tokens, deposit::BlockRef};
 
 /// One answer has at most so many entries of a list.
 const PAGE_SIZE: usize = 100;
 
 pub struct CardanoNode {
-    api: Transport,
+    rpc: Transport,
     network: Network,
-    identity: ChainIdentity,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(CardanoNode::new(endpoint, network)?))
-}
-
-#[derive(Deserialize)]
-struct Genesis {
-    network_magic: u64,
 }
 
 #[derive(Deserialize)]
@@ -75,41 +59,20 @@ struct TransactionResponse {
 impl CardanoNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        Ok(Self {
-            api: Transport::rest(endpoint)?,
-            network,
-            identity: ChainIdentity::default(),
-            progress: ScanProgress::default(),
-        })
-    }
-
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() {
-            return Ok(());
-        }
-        let Genesis { network_magic } =
-            self.api.call("genesis", json!({}), Repeat::Idempotent).await?;
-        // The CAIP-2 id has the number of the address format before it.
-        let expected = self.network.reference().split_once('-').map_or("", |(_, magic)| magic);
-        if network_magic.to_string() != expected {
-            return Err(NodeError::WrongChain {
-                node: self.api.name().to_owned(),
-                expected: expected.to_owned(),
-                actual: network_magic.to_string(),
-            });
-        }
-        self.identity.confirm();
-        Ok(())
-    }
-
-    async fn ask<T: DeserializeOwned>(&self, path: &str, query: Value) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        self.identity.observe(self.api.call(path, query, Repeat::Idempotent).await)
+        // The CAIP-2 id has the number of the address format before the network's.
+        let landmark = Landmark {
+            method: "genesis",
+            params: json!({}),
+            read: |genesis| Some(genesis.get("network_magic")?.as_u64()?.to_string()),
+            expected: network.reference().split_once('-').map_or("", |(_, magic)| magic).to_owned(),
+        };
+        let rpc = Transport::new(endpoint, Dialect::Get, vec![landmark])?;
+        Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
     /// `None` if there is no such thing.
     async fn find<T: DeserializeOwned>(&self, path: &str) -> Result<Option<T>, NodeError> {
-        absent(self.ask(path, json!({})).await)
+        absent(self.rpc.ask(path, json!({})).await)
     }
 
     /// All entries of a list.
@@ -117,7 +80,7 @@ impl CardanoNode {
         let mut items = Vec::new();
         for page in 1_u32.. {
             let query = json!({ "count": PAGE_SIZE, "page": page });
-            let part: Vec<T> = self.ask(path, query).await?;
+            let part: Vec<T> = self.rpc.ask(path, query).await?;
             let is_last = part.len() < PAGE_SIZE;
             items.extend(part);
             if is_last {
@@ -131,26 +94,11 @@ impl CardanoNode {
     async fn last_block(&self) -> Result<(BlockRef, u64), NodeError> {
         const METHOD: &str = "blocks/latest";
         let BlockResponse { hash: Hash(hash), height, slot, .. } =
-            self.ask(METHOD, json!({})).await?;
+            self.rpc.ask(METHOD, json!({})).await?;
         let (Some(height), Some(slot)) = (height, slot) else {
-            return Err(self.api.malformed(METHOD, "the last block has no height or slot"));
+            return Err(self.rpc.malformed(METHOD, "the last block has no height or slot"));
         };
         Ok((BlockRef { height, hash }, slot))
-    }
-
-    async fn current_quote(&self) -> Result<Quote, NodeError> {
-        const METHOD: &str = "epochs/latest/parameters";
-        let Parameters { min_fee_a, min_fee_b, coins_per_utxo_size } =
-            self.ask(METHOD, json!({})).await?;
-        let per_output_byte = coins_per_utxo_size.and_then(|text| text.parse().ok());
-        let missing = || self.api.malformed(METHOD, "coins_per_utxo_size is not a whole number");
-        let (_, slot) = self.last_block().await?;
-        Ok(Quote {
-            per_byte: min_fee_a,
-            per_transaction: min_fee_b,
-            per_output_byte: per_output_byte.ok_or_else(missing)?,
-            slot,
-        })
     }
 
     async fn transaction_status(&self, id: &str) -> Result<TransactionStatus, NodeError> {
@@ -163,28 +111,18 @@ impl CardanoNode {
             return Ok(status);
         };
         let (tip, _) = self.last_block().await?;
-        let confirmations = tip.height.saturating_sub(height).saturating_add(1);
-        let at = BlockRef { height, hash };
-        let succeeded = valid_contract;
-        Ok(TransactionStatus::InBlock(Inclusion { at, confirmations, succeeded, cost: None }))
+        Ok(TransactionStatus::in_block(BlockRef { height, hash }, tip.height, valid_contract, None))
     }
 }
 
 /// Returns `None` if the node answers that it has no such thing.
 fn absent<T>(answer: Result<T, NodeError>) -> Result<Option<T>, NodeError> {
-    match answer {
-        Ok(value) => Ok(Some(value)),
-        Err(NodeError::Rejected { code: 404, .. }) => Ok(None),
-        Err(error) => Err(error),
-    }
+    absent_if(answer, |code, _| code == 404)
 }
 
 impl ChainNode for CardanoNode {
     fn tip(&self) -> Answer<'_, BlockRef> {
-        Box::pin(async move {
-            let (tip, _) = self.last_block().await?;
-            Ok(tip)
-        })
+        Box::pin(async move { Ok(self.last_block().await?.0) })
     }
 
     fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
@@ -204,7 +142,17 @@ impl ChainNode for CardanoNode {
     }
 
     fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
-        Box::pin(async move { Ok(chains::Quote::new(&self.current_quote().await?)) })
+        Box::pin(async move {
+            const METHOD: &str = "epochs/latest/parameters";
+            let Parameters { min_fee_a: per_byte, min_fee_b: per_transaction, coins_per_utxo_size } =
+                self.rpc.ask(METHOD, json!({})).await?;
+            let per_output_byte = coins_per_utxo_size.and_then(|text| text.parse().ok());
+            let missing =
+                || self.rpc.malformed(METHOD, "coins_per_utxo_size is not a whole number");
+            let (_, slot) = self.last_block().await?;
+            let per_output_byte = per_output_byte.ok_or_else(missing)?;
+            Ok(chains::Quote::new(&Quote { per_byte, per_transaction, per_output_byte, slot }))
+        })
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
@@ -229,14 +177,8 @@ impl ChainNode for CardanoNode {
         Box::pin(self.find_spender(spends, height))
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        _items: &'a Items,
-        _height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(self.utxos(addresses, tokens))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(self.utxos(scope))
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {

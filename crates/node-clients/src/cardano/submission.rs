@@ -1,11 +1,9 @@
 //! Submits transactions, and interprets a node's refusal. Unknown errors stay errors, and the caller tries
 //! again.
 
-use strongroom_chains::SignedTx;
-
 use super::CardanoNode;
-use crate::transport::shorten;
-use crate::{NodeError, Rejection, RejectionReason, Submission};
+use crate::{NodeError, RejectionReason, Submission, transport::shorten, verdict::Verdict};
+use strongroom_chains::SignedTx;
 
 const METHOD: &str = "tx/submit";
 
@@ -27,19 +25,16 @@ fn refusal(status: u16, message: &str) -> Option<RejectionReason> {
 
 impl CardanoNode {
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
-        self.ensure_chain().await?;
-        let sent = self.api.post(METHOD, "application/cbor", signed.raw.0.clone()).await;
-        let (status, body) = self.identity.observe(sent)?;
+        let (status, body) =
+            self.rpc.post(METHOD, "application/cbor", signed.raw.0.clone()).await?;
         let message = String::from_utf8_lossy(&body);
         if status == 200 {
-            return self.api.accepted(METHOD, message.trim().trim_matches('"'), signed);
+            return self.rpc.accepted(METHOD, message.trim().trim_matches('"'), signed);
         }
-        let message = shorten(&message);
-        match refusal(status, &String::from_utf8_lossy(&body)) {
-            Some(reason) => Ok(Submission::Rejected(Rejection { reason, message })),
-            // For example, the status is 425 if the node's memory pool is full.
-            None => Err(self.api.unavailable(format!("it answers HTTP {status}: {message}"))),
-        }
+        // For example, the status is 425 if the node's memory pool is full.
+        let unknown = || format!("it answers HTTP {status}: {}", shorten(&message));
+        let reason = refusal(status, &message).ok_or_else(|| self.rpc.unavailable(unknown()))?;
+        Ok(Verdict::No(reason).with_message(&message))
     }
 }
 

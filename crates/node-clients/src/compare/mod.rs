@@ -4,7 +4,7 @@
 #[cfg(test)]
 mod tests;
 
-use crate::{Answer, ChainNode, Held, Holdings, Items, ReadState};
+use crate::{Answer, ChainNode, Held, Holdings, Items, ReadState, ScanScope};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
@@ -76,8 +76,8 @@ impl WalletScan {
             if let Some(holdings) = node.look_up(&coins).await? {
                 return Ok(Some((holdings, true)));
             }
-            let holdings = node.holdings(&addresses, &tokens, &items, height).await?;
-            Ok(holdings.map(|holdings| (holdings, false)))
+            let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
+            Ok(node.holdings(scope).await?.map(|holdings| (holdings, false)))
         });
         Some(Self { recorded, owners, answer })
     }

@@ -12,8 +12,8 @@ use strongroom_domain::{
     reconciliation::{DifferenceKind, Gap},
     transfer::{Approved, AttemptAuthorised, AttemptSigned, Requested, TransferEvent},
     wallet::{
-        AddressDerived, Coin, CoinAdded, CoinRemoved, CoinsReserved, CoinsSpent, Created,
-        FundsReceived, OutPoint, Tier, WalletEvent,
+        AddressDerived, Coin, Created, FundsReceived, OutPoint, Tier, UtxoAdded, UtxoRemoved,
+        UtxosReserved, UtxosSpent, WalletEvent,
     },
 };
 use uuid::Uuid;
@@ -74,7 +74,7 @@ impl WalletLog {
     fn coin(&mut self, n: u8, amount: u128) {
         let path = AddressPath::OWN;
         let coin = Coin::new(outpoint(n), Amount::new(amount), path);
-        self.wallet(CoinAdded { coin });
+        self.wallet(UtxoAdded { utxo: coin });
     }
 
     /// Reserves UTXO `n`, and signs a transaction that spends it and has the id of `transaction`.
@@ -115,7 +115,7 @@ impl WalletLog {
             cleared_until: None,
         });
         self.transfer(Approved {});
-        self.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(n)] });
+        self.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(n)] });
         self.transfer(AttemptAuthorised {
             attempt: 1,
             unsigned: Bytes(vec![1]),
@@ -189,7 +189,7 @@ fn each_asset_of_a_utxo_is_compared() {
     let usdx = "cardano/usdx".parse().unwrap();
     let mut book = WalletLog::on(Network::CARDANO);
     let coin = Coin::new(outpoint(1), Amount::new(500), AddressPath::OWN);
-    book.wallet(CoinAdded { coin: Coin { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
+    book.wallet(UtxoAdded { utxo: Coin { tokens: [(usdx, Amount::new(7))].into(), ..coin } });
     let held = |asset, amount| Held { asset, ..utxo(1, amount, DEEP) };
     let gaps = |holdings: &[Held]| {
         let results = book.compare_all(&book.recorded(), holdings);
@@ -251,8 +251,8 @@ fn a_change_during_a_scan_is_no_difference() {
     let recorded = book.recorded();
     // A deposit is credited, and the earlier UTXO is spent.
     book.coin(2, 70);
-    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    book.wallet(CoinsSpent { transfer: TRANSFER });
+    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    book.wallet(UtxosSpent { transfer: TRANSFER });
     let holdings = [utxo(1, 500, DEEP), utxo(2, 70, DEEP)];
     assert_eq!(book.compare(&recorded, &holdings).gap(), Gap::None);
     assert_eq!(book.compare(&recorded, &holdings[..1]).gap(), Gap::None);
@@ -268,7 +268,7 @@ fn a_change_while_a_wallet_is_copied_is_no_difference() {
     let mut recorded = RecordedFunds::begin(&book.0, WALLET).unwrap();
     assert!(recorded.copy_coins(&book.0, WALLET), "there are more");
     book.coin(0, 70);
-    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
+    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1), outpoint(4)] });
     while recorded.copy_coins(&book.0, WALLET) {}
     let coins = [(0, 70), (1, 500), (2, 500), (3, 500), (4, 500), (5, 500)];
     let holdings = coins.map(|(n, amount)| utxo(n, amount, DEEP));
@@ -291,7 +291,7 @@ fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
 fn a_reserved_utxo_must_still_be_on_the_chain() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.coin(1, 500);
-    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
     assert_eq!(book.gap(&[]), Gap::Less(Amount::new(500)));
 }
 
@@ -299,8 +299,8 @@ fn a_reserved_utxo_must_still_be_on_the_chain() {
 fn a_utxo_that_a_reorganisation_removed_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.coin(1, 500);
-    book.wallet(CoinsReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
-    book.wallet(CoinRemoved { outpoint: outpoint(1) });
+    book.wallet(UtxosReserved { transfer: TRANSFER, outpoints: vec![outpoint(1)] });
+    book.wallet(UtxoRemoved { outpoint: outpoint(1) });
     assert_eq!(book.gap(&[]), Gap::None);
 }
 

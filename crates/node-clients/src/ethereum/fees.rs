@@ -1,14 +1,14 @@
 //! Determines the current fees: those of EIP-1559, and what Optimism charges besides gas. The
 //! transfer's fee cap is applied later.
 
+use super::{
+    EthereumNode,
+    quantity::{Quantity, parse_returned},
+};
+use crate::NodeError;
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::Estimate;
-use strongroom_chains::ethereum::Quote;
-
-use super::quantity::{Quantity, parse_returned};
-use super::{EthereumNode, StateAt};
-use crate::NodeError;
+use strongroom_chains::{Estimate, ethereum::Quote};
 
 /// Optimism's contract `GasPriceOracle`.
 const ORACLE: &str = "0x420000000000000000000000000000000000000F";
@@ -22,23 +22,26 @@ const OPERATOR_FEE: &str = "275aedd2";
 /// item has up to 130 more. They aren't counted, because plans reserve twice the price of these bytes.
 const UNSIGNED_BYTES: u64 = 173;
 
-pub(super) async fn suggestion(node: &EthereumNode) -> Result<Quote, NodeError> {
-    #[derive(Deserialize)]
-    struct History {
-        /// The base fees of the requested block and of the next one. Right after a block, anvil has only the last.
-        #[serde(rename = "baseFeePerGas")]
-        base_fees: Vec<Quantity>,
+impl EthereumNode {
+    /// The current fees for a confirmation in one of the next blocks.
+    pub async fn fee_suggestion(&self) -> Result<Quote, NodeError> {
+        #[derive(Deserialize)]
+        struct History {
+            /// The base fees of the requested block and of the next one. Right after a block, anvil has only the last.
+            #[serde(rename = "baseFeePerGas")]
+            base_fees: Vec<Quantity>,
+        }
+        const METHOD: &str = "eth_feeHistory";
+        let history: History = self.rpc.ask(METHOD, json!(["0x1", "latest", []])).await?;
+        let Some(Quantity(next_base_fee)) = history.base_fees.last().copied() else {
+            return Err(self.rpc.malformed(METHOD, "no base fee for the next block"));
+        };
+        let Quantity(priority_fee) = self.rpc.ask("eth_maxPriorityFeePerGas", json!([])).await?;
+        let gas = plain_payment_gas(self).await?;
+        let publishing = ask_oracle(self, PUBLISHING_COST, UNSIGNED_BYTES).await?;
+        let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
+        Ok(Quote { next_base_fee, priority_fee, gas, other_costs })
     }
-    const METHOD: &str = "eth_feeHistory";
-    let history: History = node.ask(METHOD, json!(["0x1", "latest", []])).await?;
-    let Some(Quantity(next_base_fee)) = history.base_fees.last().copied() else {
-        return Err(node.rpc.malformed(METHOD, "no base fee for the next block"));
-    };
-    let Quantity(priority_fee) = node.ask("eth_maxPriorityFeePerGas", json!([])).await?;
-    let gas = plain_payment_gas(node).await?;
-    let publishing = ask_oracle(node, PUBLISHING_COST, UNSIGNED_BYTES).await?;
-    let other_costs = publishing.saturating_add(operator_fee(node, gas).await?);
-    Ok(Quote { next_base_fee, priority_fee, gas, other_costs })
 }
 
 /// The operator's fee for a transaction, which its receipt lacks. Uses the current price, because
@@ -55,7 +58,7 @@ async fn ask_oracle(node: &EthereumNode, function: &str, argument: u64) -> Resul
         return Ok(0);
     }
     let call = json!({ "to": ORACLE, "data": format!("0x{function}{argument:064x}") });
-    let answer: String = node.ask(METHOD, json!([call, StateAt::Latest.tag()])).await?;
+    let answer: String = node.rpc.ask(METHOD, json!([call, "latest"])).await?;
     let amount = parse_returned(&answer);
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))
 }

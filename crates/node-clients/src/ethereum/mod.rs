@@ -10,100 +10,51 @@ mod quantity;
 mod rejection;
 mod token;
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
-
-use serde::Deserialize;
-use serde_json::{Value, json};
-use strongroom_chains::ethereum::{Chain, Quote};
-use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
-
-use crate::hash::Hash;
-use crate::identity::ChainIdentity;
-use crate::port;
-use crate::progress::ScanProgress;
-use crate::transport::{Repeat, Transport};
 use crate::{
-    Answer, ChainNode, ConnectError, Endpoint, Holdings, Inclusion, IsOurs, Items, NodeError,
+    Answer, ChainNode, Endpoint, Holdings, IsOurs, NodeError, RejectionReason, ScanScope,
     Submission, TransactionStatus,
+    collector::PaymentCollector,
+    hash::Hash,
+    port,
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, Transport},
+    verdict::interpret,
 };
-
-use block::Outcome;
-pub use block::{Block, Receipt, Transaction};
+use block::{Block, Outcome, Receipt, address};
 use quantity::Quantity;
-use token::PaymentCollector;
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
+use strongroom_domain::{Address, Amount, Spends, Token, Tokens, deposit::BlockRef};
 
-/// The state of the chain to read.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum StateAt {
-    /// After the last block.
-    Latest,
-    /// After the last block and the account's pending transactions.
-    Pending,
-    /// After the block at this height of the best chain.
-    Height(u64),
-}
-
-impl StateAt {
-    fn tag(self) -> String {
-        match self {
-            Self::Latest => "latest".to_owned(),
-            Self::Pending => "pending".to_owned(),
-            Self::Height(height) => quantity::hex(height),
-        }
-    }
-}
+const BY_NUMBER: &str = "eth_getBlockByNumber";
+const RECEIPT: &str = "eth_getTransactionReceipt";
 
 pub struct EthereumNode {
     rpc: Transport,
     chain: Chain,
-    identity: ChainIdentity,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(EthereumNode::new(endpoint, Chain::of(network)?)?))
 }
 
 impl EthereumNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, chain: Chain) -> Result<Self, NodeError> {
-        let rpc = Transport::new(endpoint, "2.0")?;
-        Ok(Self {
-            rpc,
-            chain,
-            identity: ChainIdentity::default(),
-            progress: ScanProgress::default(),
-        })
-    }
-
-    /// Checks the node's chain id. Every other method does it too, once and after every outage.
-    /// Call this when the server starts, to refuse a wrong node early.
-    pub async fn check_chain(&self) -> Result<(), NodeError> {
-        let Quantity(chain_id) =
-            self.rpc.call("eth_chainId", json!([]), Repeat::Idempotent).await?;
-        if chain_id != u128::from(self.chain.id) {
-            return Err(NodeError::WrongChain {
-                node: self.rpc.name().to_owned(),
-                expected: self.chain.id.to_string(),
-                actual: chain_id.to_string(),
-            });
-        }
-        self.identity.confirm();
-        Ok(())
+        let landmark = Landmark {
+            method: "eth_chainId",
+            params: json!([]),
+            read: |answer| quantity::parse(answer.as_str()?).map(|id| id.to_string()),
+            expected: chain.id.to_string(),
+        };
+        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        Ok(Self { rpc, chain, progress: ScanProgress::default() })
     }
 
     /// The last block of the best chain. It isn't final yet.
     pub async fn tip(&self) -> Result<BlockRef, NodeError> {
-        self.header("latest".into())
-            .await?
-            .ok_or_else(|| self.rpc.malformed("eth_getBlockByNumber", "there is no latest block"))
+        let missing = || self.rpc.malformed(BY_NUMBER, "there is no latest block");
+        self.header("latest".into()).await?.ok_or_else(missing)
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
@@ -111,61 +62,11 @@ impl EthereumNode {
         Ok(self.header(quantity::hex(height)).await?.map(|tip| tip.hash))
     }
 
-    /// The block at this height with its transactions. `None` above the tip. After a
-    /// reorganisation, `previous` differs from the hash of the previous block that the caller has
-    /// read.
-    pub async fn block(&self, height: u64) -> Result<Option<Block>, NodeError> {
-        const METHOD: &str = "eth_getBlockByNumber";
-        let response: Option<block::Response> =
-            self.ask(METHOD, json!([quantity::hex(height), true])).await?;
-        let Some(response) = response else { return Ok(None) };
-        let block = block::read(response, self.chain.network)
-            .map_err(|reason| self.rpc.malformed(METHOD, &reason))?;
-        if block.height != height {
-            let reason = format!(
-                "asked for the block at height {height}, but the answer has height {}",
-                block.height
-            );
-            return Err(self.rpc.malformed(METHOD, &reason));
-        }
-        Ok(Some(block))
-    }
-
-    /// The receipt of a transaction. `None` if it is in no block.
-    pub async fn receipt(&self, id: &str) -> Result<Option<Receipt>, NodeError> {
-        Ok(self.receipt_with_logs(id).await?.map(|(receipt, _)| receipt))
-    }
-
-    /// The receipt, and the events that contracts logged.
-    async fn receipt_with_logs(
-        &self,
-        id: &str,
-    ) -> Result<Option<(Receipt, Vec<token::Log>)>, NodeError> {
-        const METHOD: &str = "eth_getTransactionReceipt";
-        let response: Option<block::ReceiptResponse> =
-            self.ask(METHOD, json!([format!("0x{id}")])).await?;
-        let read = |response: block::ReceiptResponse| {
-            block::read_receipt(&response, id).map(|receipt| (receipt, response.logs))
-        };
-        response.map(read).transpose().map_err(|reason| self.rpc.malformed(METHOD, &reason))
-    }
-
-    /// The nonce of the account's next transaction.
-    pub async fn account_nonce(&self, account: &Address, at: StateAt) -> Result<u64, NodeError> {
-        const METHOD: &str = "eth_getTransactionCount";
-        let Quantity(count) = self.ask(METHOD, json!([account, at.tag()])).await?;
-        u64::try_from(count).map_err(|_| self.rpc.malformed(METHOD, "more than 64 bits"))
-    }
-
-    /// The account's balance in wei.
-    pub async fn balance(&self, account: &Address, at: StateAt) -> Result<u128, NodeError> {
-        let Quantity(wei) = self.ask("eth_getBalance", json!([account, at.tag()])).await?;
+    /// The account's balance in wei, after the block at this height.
+    pub async fn balance(&self, account: &Address, height: u64) -> Result<u128, NodeError> {
+        let Quantity(wei) =
+            self.rpc.ask("eth_getBalance", json!([account, quantity::hex(height)])).await?;
         Ok(wei)
-    }
-
-    /// The current fees for a confirmation in one of the next blocks.
-    pub async fn fee_suggestion(&self) -> Result<Quote, NodeError> {
-        fees::suggestion(self).await
     }
 
     /// See [`ChainNode::status`]. Needs no height to search from, because Ethereum nodes index
@@ -179,115 +80,105 @@ impl EthereumNode {
             call: token::Call,
         }
         const METHOD: &str = "eth_getTransactionByHash";
-        let transaction: Option<Response> = self.ask(METHOD, json!([format!("0x{id}")])).await?;
+        let transaction: Option<Response> =
+            self.rpc.ask(METHOD, json!([format!("0x{id}")])).await?;
         let Some(Response { block, call }) = transaction else {
             return Ok(TransactionStatus::Unknown);
         };
         // The chain can change between these calls. If the answers don't match, the transaction
         // doesn't count as confirmed.
-        let logged = if block.is_some() { self.receipt_with_logs(id).await? } else { None };
-        let Some((receipt, logs)) = logged else { return Ok(TransactionStatus::InMempool) };
-        let succeeded = receipt.succeeded
-            && call.has_moved(self.chain.network, &logs).map_err(|reason| {
-                self.rpc.malformed("eth_getTransactionReceipt", &format!("{id}: {reason}"))
-            })?;
-        let operator_fee = fees::operator_fee(self, receipt.gas_used).await?;
-        let tip = self.tip().await?;
-        let on_chain = self.block_hash(receipt.at.height).await?.as_ref() == Some(&receipt.at.hash);
-        match tip.height.checked_sub(receipt.at.height) {
-            Some(above) if on_chain => Ok(TransactionStatus::InBlock(Inclusion {
-                confirmations: above.saturating_add(1),
-                succeeded,
-                cost: Some(Amount::new(receipt.fee.saturating_add(operator_fee))),
-                at: receipt.at,
-            })),
-            _ => Err(self.rpc.unavailable(format!("its chain changed during a search for {id}"))),
+        let receipt: Option<Receipt> = match block {
+            Some(_) => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
+            None => None,
+        };
+        let Some(receipt) = receipt else { return Ok(TransactionStatus::InMempool) };
+        let malformed = |reason: String| self.rpc.malformed(RECEIPT, &format!("{id}: {reason}"));
+        let succeeded = receipt.succeeded(id).map_err(malformed)?
+            && call.has_moved(self.chain.network, &receipt.outcome.logs).map_err(malformed)?;
+        let fee = receipt.fee().ok_or_else(|| malformed("a fee above 128 bits".to_owned()))?;
+        let cost = fee.saturating_add(fees::operator_fee(self, receipt.gas_used.0).await?);
+        let at = receipt.at();
+        let tip = self.tip().await?.height;
+        if tip < at.height || self.block_hash(at.height).await?.as_ref() != Some(&at.hash) {
+            let reason = format!("its chain changed during a search for {id}");
+            return Err(self.rpc.unavailable(reason));
         }
+        Ok(TransactionStatus::in_block(at, tip, succeeded, Some(Amount::new(cost))))
     }
 
     /// See [`ChainNode::submit`].
     pub async fn submit(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
         const METHOD: &str = "eth_sendRawTransaction";
-        self.ensure_chain().await?;
         let raw = format!("0x{}", signed.raw);
-        let sent: Result<Hash, NodeError> =
-            self.identity.observe(self.rpc.call(METHOD, json!([raw]), Repeat::Never).await);
-        match sent {
-            Ok(Hash(id)) => self.rpc.accepted(METHOD, &id, signed),
-            Err(error) => rejection::interpret(self, error, &signed.id).await,
-        }
+        let submission = match self.rpc.ask_once(METHOD, json!([raw]), None).await {
+            Ok(Hash(id)) => return self.rpc.accepted(METHOD, &id, signed),
+            Err(error) => interpret(error, rejection::verdict)?,
+        };
+        // A confirmed transaction has used its own account nonce.
+        let is_confirmed = submission.is_rejected_as(RejectionReason::Superseded)
+            && self.transaction_status(&signed.id).await? != TransactionStatus::Unknown;
+        Ok(if is_confirmed { Submission::AlreadyKnown } else { submission })
     }
 
     async fn header(&self, block: String) -> Result<Option<BlockRef>, NodeError> {
         #[derive(Deserialize)]
         struct Header {
-            number: Quantity,
+            number: Quantity<u64>,
             hash: Hash,
         }
-        const METHOD: &str = "eth_getBlockByNumber";
-        let header: Option<Header> = self.ask(METHOD, json!([block, false])).await?;
-        header
-            .map(|Header { number: Quantity(number), hash: Hash(hash) }| {
-                match u64::try_from(number) {
-                    Ok(height) => Ok(BlockRef { height, hash }),
-                    Err(_) => Err(self.rpc.malformed(METHOD, "a height of more than 64 bits")),
-                }
-            })
-            .transpose()
+        let header: Option<Header> = self.rpc.ask(BY_NUMBER, json!([block, false])).await?;
+        Ok(header.map(|header| BlockRef { height: header.number.0, hash: header.hash.0 }))
     }
 
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() { Ok(()) } else { self.check_chain().await }
-    }
-
-    /// Calls a method that is safe to repeat, after checking the node's chain.
-    async fn ask<T: serde::de::DeserializeOwned>(
-        &self,
-        method: &str,
-        params: Value,
-    ) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        self.identity.observe(self.rpc.call(method, params, Repeat::Idempotent).await)
-    }
-}
-
-impl EthereumNode {
     /// Returns only the payments to our addresses. `None` if the node doesn't know the result of a transaction,
     /// because it is behind or the chain has changed.
     async fn payments_to_us(
         &self,
-        block: Block,
+        height: u64,
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<port::Block>, NodeError> {
-        let Block { height, hash, previous, transactions } = block;
+        let request = json!([quantity::hex(height), true]);
+        let block: Option<Block> = self.rpc.ask(BY_NUMBER, request).await?;
+        let Some(Block { number: Quantity(number), hash: Hash(hash), parent_hash, transactions }) =
+            block
+        else {
+            return Ok(None);
+        };
+        if number != height {
+            let reason = format!("asked for the block at height {height}, but it has {number}");
+            return Err(self.rpc.malformed(BY_NUMBER, &reason));
+        }
         let network = self.chain.network;
         // Any transaction can contain a payment of a token.
         let has_tokens = tokens.on(network).next().is_some() && !transactions.is_empty();
         let mut outcomes = if has_tokens { self.outcomes(height).await? } else { BTreeMap::new() };
         let mut payments = PaymentCollector::new(network, tokens, is_ours);
-        // Nobody has 2^128 wei, so a transaction that wants to move more has failed.
-        let possible = transactions.into_iter().filter(|transaction| transaction.value < u128::MAX);
-        for transaction in possible {
-            let pays_us = payments.is_payment(&transaction);
-            if !has_tokens && !pays_us {
+        let malformed = |reason: String| self.rpc.malformed(BY_NUMBER, &reason);
+        for transaction in transactions {
+            let wei = transaction.value().map_err(malformed)?;
+            let to = transaction.to.as_ref().map(|to| address(network, to)).transpose();
+            let payee = to.map_err(malformed)?.filter(|to| wei > 0 && (payments.is_ours)(to));
+            // Nobody has 2^128 wei, so a transaction that wants to move more has failed.
+            if wei == u128::MAX || (!has_tokens && payee.is_none()) {
                 continue;
             }
-            let id = &transaction.id;
-            let outcome = match outcomes.remove(id) {
+            let Hash(id) = transaction.hash;
+            let outcome = match outcomes.remove(&id) {
                 Some(outcome) => Some(outcome),
-                None => self.ask("eth_getTransactionReceipt", json!([format!("0x{id}")])).await?,
+                None => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
             };
-            let outcome = outcome.filter(|outcome: &Outcome| outcome.is_of(id, &hash));
+            let outcome = outcome.filter(|outcome: &Outcome| outcome.is_of(&id, &hash));
             let Some(outcome) = outcome else { return Ok(None) };
-            payments.add_tokens(id, &outcome.logs);
-            if pays_us && outcome.succeeded() {
-                payments.add_coins(transaction);
+            token::add_tokens(&mut payments, &id, &outcome.logs);
+            if let Some(to) = payee.filter(|_| outcome.succeeded()) {
+                let from = address(network, &transaction.from).map_err(malformed)?;
+                let paid = Payment { asset: network.native_asset(), to, amount: Amount::new(wei) };
+                payments.add(paid, id, Some([from].into()));
             }
         }
-        let previous = (height > 0).then_some(previous);
-        let PaymentCollector { arrivals, ignored, .. } = payments;
-        Ok(Some(port::Block { at: BlockRef { height, hash }, previous, arrivals, ignored }))
+        let previous = (height > 0).then_some(parent_hash.0);
+        Ok(Some(payments.into_block(BlockRef { height, hash }, previous)))
     }
 
     /// The results of a block's transactions, by their ids. A search for what contracts logged would be shorter, but
@@ -297,39 +188,34 @@ impl EthereumNode {
     /// asks for each transaction that is missing here.
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<String, Outcome>, NodeError> {
         let request = json!([quantity::hex(height)]);
-        let outcomes: Option<Vec<Outcome>> = match self.ask("eth_getBlockReceipts", request).await {
-            Err(error @ NodeError::WrongChain { .. }) => return Err(error),
-            answer => answer.unwrap_or_default(),
-        };
+        let outcomes: Option<Vec<Outcome>> =
+            match self.rpc.ask("eth_getBlockReceipts", request).await {
+                Err(error @ NodeError::WrongChain { .. }) => return Err(error),
+                answer => answer.unwrap_or_default(),
+            };
         let outcomes = outcomes.unwrap_or_default().into_iter();
         Ok(outcomes.map(|outcome| (outcome.id().to_owned(), outcome)).collect())
     }
 
-    async fn balances(
-        &self,
-        addresses: &[Address],
-        tokens: &Tokens,
-        items: &Items,
-        height: u64,
-    ) -> Result<Option<Holdings>, NodeError> {
+    async fn balances(&self, scope: ScanScope<'_>) -> Result<Option<Holdings>, NodeError> {
+        let ScanScope { addresses, tokens, items, height } = scope;
         let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
         let hash = self.block_hash(height).await?.ok_or_else(chain_changed)?;
         let network = self.chain.network;
-        let at = StateAt::Height(height);
         let fungible: Vec<_> =
             tokens.on(network).filter(|(_, token)| !token.id.is_collection()).collect();
         let mut holdings = Holdings::at(BlockRef { height, hash });
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());
-            let coins = Amount::new(self.balance(address, at).await?);
+            let coins = Amount::new(self.balance(address, height).await?);
             holdings.add(address, network.native_asset(), Some(coins));
             for (asset, token) in &fungible {
-                let balance = token::balance(self, token, None, address, at).await?;
+                let balance = token::balance(self, token, None, address, height).await?;
                 holdings.add(address, *asset, balance);
             }
             for item in items.get(address).into_iter().flatten() {
                 let Some(token) = tokens.get(*item) else { continue };
-                let balance = token::balance(self, token, item.item(), address, at).await?;
+                let balance = token::balance(self, token, item.item(), address, height).await?;
                 holdings.add(address, *item, balance);
             }
         }
@@ -338,21 +224,6 @@ impl EthereumNode {
             return Err(chain_changed());
         }
         Ok(Some(holdings))
-    }
-
-    /// Returns a message if a transaction in a block up to `height` has used the nonce.
-    async fn is_used(
-        &self,
-        from: &Address,
-        nonce: u64,
-        height: u64,
-    ) -> Result<Option<String>, NodeError> {
-        let next = self.account_nonce(from, StateAt::Height(height)).await?;
-        Ok((next > nonce).then(|| {
-            format!(
-                "account nonce {nonce} of the wallet is used. The account's next nonce is {next}"
-            )
-        }))
     }
 }
 
@@ -371,20 +242,22 @@ impl ChainNode for EthereumNode {
         tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> Answer<'a, Option<port::Block>> {
-        Box::pin(async move {
-            match Self::block(self, height).await? {
-                Some(block) => self.payments_to_us(block, tokens, is_ours).await,
-                None => Ok(None),
-            }
-        })
+        Box::pin(self.payments_to_us(height, tokens, is_ours))
     }
 
     fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
         Box::pin(async move { Ok(chains::Quote::new(&self.fee_suggestion().await?)) })
     }
 
+    /// An account with delegated code (EIP-7702) counts too.
     fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
-        Box::pin(Self::has_code(self, account))
+        Box::pin(async move {
+            const METHOD: &str = "eth_getCode";
+            let code: String = self.rpc.ask(METHOD, json!([account, "latest"])).await?;
+            let code = code.strip_prefix("0x");
+            let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
+            Ok(!code.is_empty())
+        })
     }
 
     fn why_unsupported<'a>(&'a self, token: &'a Token) -> Answer<'a, Option<&'static str>> {
@@ -414,20 +287,17 @@ impl ChainNode for EthereumNode {
         spends: &'a Spends,
         height: u64,
     ) -> Answer<'a, Option<String>> {
-        match spends {
-            Spends::AccountNonce(nonce) => Box::pin(self.is_used(from, *nonce, height)),
-            Spends::Coins(_) | Spends::Balance { .. } => Box::pin(async { Ok(None) }),
-        }
+        Box::pin(async move {
+            let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
+            let request = json!([from, quantity::hex(height)]);
+            let Quantity::<u64>(next) = self.rpc.ask("eth_getTransactionCount", request).await?;
+            let used = format!("account nonce {nonce} of the wallet is used");
+            Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))
+        })
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        items: &'a Items,
-        height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(self.balances(addresses, tokens, items, height))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(self.balances(scope))
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {

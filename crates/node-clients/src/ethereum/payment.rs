@@ -1,27 +1,18 @@
 //! Simulates payments. A contract that is paid runs its code, and may reject the payment.
 
-use serde_json::{Value, json};
-use strongroom_chains::ethereum::transfer;
-use strongroom_chains::{Estimate, Payment};
-use strongroom_domain::{Address, Tokens};
-
-use super::quantity::{self, Quantity};
-use super::{EthereumNode, StateAt};
+use super::{
+    EthereumNode,
+    quantity::{self, Quantity},
+};
 use crate::NodeError;
+use serde_json::{Value, json};
+use strongroom_chains::{Estimate, Payment, ethereum::transfer};
+use strongroom_domain::{Address, Tokens};
 
 /// geth's code for a reverted call. reth, erigon and anvil use it too.
 const REVERTED: i64 = 3;
 
 impl EthereumNode {
-    /// Whether the account has code: a contract, or an account with delegated code (EIP-7702).
-    pub async fn has_code(&self, account: &Address) -> Result<bool, NodeError> {
-        const METHOD: &str = "eth_getCode";
-        let code: String = self.ask(METHOD, json!([account, StateAt::Latest.tag()])).await?;
-        let code = code.strip_prefix("0x");
-        let code = code.ok_or_else(|| self.rpc.malformed(METHOD, "it is not hexadecimal"))?;
-        Ok(!code.is_empty())
-    }
-
     /// Simulates a payment. It fails if the sender can't afford it.
     pub(super) async fn try_payment(
         &self,
@@ -37,38 +28,30 @@ impl EthereumNode {
             let reason = format!("the policy has no token {}", payment.asset);
             return Ok(Estimate::Fails { reason });
         };
-        match transfer(from, token, payment) {
-            Ok((contract, data)) => {
-                let data = format!("0x{}", hex::encode(data));
-                let call = json!({ "from": from, "to": contract, "data": data });
-                let tried = self.try_call(&call).await?;
-                if matches!(tried, Estimate::Succeeds { .. }) && self.returns_false(&call).await? {
-                    let reason = "the token's contract returns `false`, so nothing moves";
-                    return Ok(Estimate::Fails { reason: reason.to_owned() });
-                }
-                Ok(tried)
-            }
-            Err(error) => Ok(Estimate::Fails { reason: error.to_string() }),
+        let (contract, data) = match transfer(from, token, payment) {
+            Ok(call) => call,
+            Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
+        };
+        let call =
+            json!({ "from": from, "to": contract, "data": format!("0x{}", hex::encode(data)) });
+        let tried = self.try_call(&call).await?;
+        if matches!(tried, Estimate::Succeeds { .. }) && self.returns_false(&call).await? {
+            let reason = "the token's contract returns `false`, so nothing moves";
+            return Ok(Estimate::Fails { reason: reason.to_owned() });
         }
+        Ok(tried)
     }
 
     /// Some token contracts return `false` instead of reverting. Others return nothing on success.
     async fn returns_false(&self, call: &Value) -> Result<bool, NodeError> {
-        let answer: String = self.ask("eth_call", json!([call, StateAt::Latest.tag()])).await?;
+        let answer: String = self.rpc.ask("eth_call", json!([call, "latest"])).await?;
         Ok(answer != "0x" && quantity::parse_returned(&answer) == Some(0))
     }
 
     /// Simulates a transaction.
     pub(super) async fn try_call(&self, transaction: &Value) -> Result<Estimate, NodeError> {
-        const METHOD: &str = "eth_estimateGas";
-        let tried: Result<Quantity, NodeError> =
-            self.ask(METHOD, json!([transaction, StateAt::Latest.tag()])).await;
-        match tried {
-            Ok(Quantity(gas)) => {
-                let gas = u64::try_from(gas);
-                let gas = gas.map_err(|_| self.rpc.malformed(METHOD, "more than 64 bits"))?;
-                Ok(Estimate::Succeeds { gas })
-            }
+        match self.rpc.ask("eth_estimateGas", json!([transaction, "latest"])).await {
+            Ok(Quantity(gas)) => Ok(Estimate::Succeeds { gas }),
             Err(NodeError::Rejected { code, message, .. }) if is_call_error(code, &message) => {
                 Ok(Estimate::Fails { reason: message })
             }

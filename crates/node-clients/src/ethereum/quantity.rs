@@ -4,21 +4,18 @@ use serde::Deserialize;
 
 /// A QUANTITY: `0x` and hexadecimal digits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Quantity(pub(super) u128);
+pub(super) struct Quantity<Number = u128>(pub(super) Number);
 
-impl<'de> Deserialize<'de> for Quantity {
+impl<'de, Number: TryFrom<u128>> Deserialize<'de> for Quantity<Number> {
     fn deserialize<D: serde::Deserializer<'de>>(from: D) -> Result<Self, D::Error> {
         let text = String::deserialize(from)?;
-        parse(&text).map(Self).ok_or_else(|| {
-            let shown: String = text.chars().take(80).collect();
-            serde::de::Error::custom(format!(
-                "'{shown}' is not a hexadecimal number of at most 128 bits"
-            ))
-        })
+        let number = parse(&text).and_then(|number| Number::try_from(number).ok());
+        let reason = || format!("'{text:.80}' is not a hexadecimal number, or is too large");
+        number.map(Self).ok_or_else(|| serde::de::Error::custom(reason()))
     }
 }
 
-fn parse(text: &str) -> Option<u128> {
+pub(super) fn parse(text: &str) -> Option<u128> {
     let digits = text.strip_prefix("0x")?;
     // `from_str_radix` would accept a sign.
     if !digits.bytes().all(|byte| byte.is_ascii_hexdigit()) {

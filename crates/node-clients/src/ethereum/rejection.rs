@@ -1,8 +1,7 @@
 //! Interprets a node's refusal of a transaction. Unknown errors stay errors, and the caller tries
 //! again.
 
-use super::EthereumNode;
-use crate::{NodeError, Rejection, RejectionReason, Submission, TransactionStatus};
+use crate::{RejectionReason, verdict::Verdict};
 
 /// "Server error" (EIP-1474). geth and most others use it for every refusal of a transaction.
 const SERVER_ERROR: i64 = -32000;
@@ -11,36 +10,9 @@ const TRANSACTION_REJECTED: i64 = -32003;
 /// JSON-RPC 2.0: the bytes are not a transaction.
 const INVALID_PARAMS: i64 = -32602;
 
-pub(super) async fn interpret(
-    node: &EthereumNode,
-    error: NodeError,
-    id: &str,
-) -> Result<Submission, NodeError> {
-    let NodeError::Rejected { code, message, .. } = &error else { return Err(error) };
-    let Some(verdict) = verdict(*code, message) else { return Err(error) };
-    match verdict {
-        Verdict::Known => Ok(Submission::AlreadyKnown),
-        Verdict::No(reason) => {
-            // A confirmed transaction has used its own account nonce.
-            if reason == RejectionReason::Superseded
-                && node.transaction_status(id).await? != TransactionStatus::Unknown
-            {
-                return Ok(Submission::AlreadyKnown);
-            }
-            Ok(Submission::Rejected(Rejection { reason, message: message.clone() }))
-        }
-    }
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Known,
-    No(RejectionReason),
-}
-
 /// Depends on the texts of geth, reth, nethermind, besu and anvil, because the codes are too
 /// general.
-fn verdict(code: i64, message: &str) -> Option<Verdict> {
+pub(super) fn verdict(code: i64, message: &str) -> Option<Verdict> {
     if code == INVALID_PARAMS {
         return Some(Verdict::No(RejectionReason::Invalid));
     }

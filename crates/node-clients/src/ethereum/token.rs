@@ -1,19 +1,21 @@
 //! Reads from the contracts of tokens which payments they logged (ERC-20, ERC-721, ERC-1155), and balances.
 //! Only contracts that the policy names are believed.
 
+use super::{EthereumNode, payment, quantity};
+use crate::{
+    NodeError,
+    collector::PaymentCollector,
+    hash::Hash,
+    moved::{HAS_SHARES, has_moved, units},
+};
 use serde::Deserialize;
 use serde_json::json;
-use std::collections::BTreeSet;
-use strongroom_chains::ethereum::{MovedToken, Transfer, asset_of, read_transfer};
-use strongroom_chains::parse_address;
-use strongroom_domain::deposit::Origin;
-use strongroom_domain::{Address, Amount, Item, Network, Token, Tokens};
-
-use super::{EthereumNode, StateAt, Transaction, payment};
-use crate::NodeError;
-use crate::hash::Hash;
-use crate::moved::{HAS_SHARES, has_moved, units};
-use crate::port::{Arrival, IsOurs};
+use strongroom_chains::{
+    Payment,
+    ethereum::{MovedToken, Transfer, asset_of, read_transfer},
+    parse_address,
+};
+use strongroom_domain::{Address, Amount, Item, Network, Token};
 
 /// The Keccak-256 of `Transfer(address,address,uint256)`. The addresses are topics. An amount of ERC-20 is data, an
 /// item of ERC-721 another topic.
@@ -151,60 +153,29 @@ fn is_same(address: &Address, other: &Address) -> bool {
     address.as_str().eq_ignore_ascii_case(other.as_str())
 }
 
-/// Collects the payments to us in a block.
-pub(super) struct PaymentCollector<'a> {
-    network: Network,
-    tokens: &'a Tokens,
-    is_ours: IsOurs<'a>,
-    pub(super) arrivals: Vec<Arrival>,
-    /// Contracts that logged a payment to us in a token that nobody has admitted.
-    pub(super) ignored: BTreeSet<Address>,
-}
-
-impl<'a> PaymentCollector<'a> {
-    pub(super) const fn new(network: Network, tokens: &'a Tokens, is_ours: IsOurs<'a>) -> Self {
-        Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
-    }
-
-    /// Whether a transaction pays us native coins, if it succeeds.
-    pub(super) fn is_payment(&mut self, transaction: &Transaction) -> bool {
-        transaction.value > 0 && transaction.to.as_ref().is_some_and(&mut *self.is_ours)
-    }
-
-    pub(super) fn add_coins(&mut self, transaction: Transaction) {
-        let Transaction { id: place, from, to: Some(to), value, .. } = transaction else { return };
-        let asset = self.network.native_asset();
-        let amount = Amount::new(value);
-        let origin = Origin::Payment;
-        let senders = Some([from].into());
-        self.arrivals.push(Arrival { to, asset, amount, origin, place, senders });
-    }
-
-    /// Needs everything that a transaction has logged. The place of a token is its log's number among those of such
-    /// events. Its number in the block would be another one after a reorganisation, and the same deposit could be
-    /// credited again.
-    pub(super) fn add_tokens(&mut self, transaction: &str, logs: &[Log]) {
-        let is_transfer = |Hash(event): &Hash| [TRANSFER, SINGLE, BATCH].contains(&event.as_str());
-        let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
-        for (number, log) in transfers.enumerate() {
-            let place = format!("{transaction}#{number}");
-            let movements = log.movements(self.network);
-            let is_batch = movements.len() > 1;
-            for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
-                let is_flood = matches!(moved, MovedToken::Erc1155(_)) && amount > MAX_UNITS;
-                // Anybody can make a contract log a transfer of nothing.
-                if amount.is_zero() || is_flood || !(self.is_ours)(&to) {
-                    continue;
-                }
-                let Some(asset) = asset_of(self.tokens, self.network, &log.address, moved) else {
-                    self.ignored.insert(log.address.clone());
-                    continue;
-                };
-                let place = if is_batch { format!("{place}.{index}") } else { place.clone() };
-                let origin = Origin::Payment;
-                let senders = Some([from].into());
-                self.arrivals.push(Arrival { to, asset, amount, origin, place, senders });
+/// Needs everything that a transaction has logged. The place of a token is its log's number among those of such
+/// events. Its number in the block would be another one after a reorganisation, and the same deposit could be
+/// credited again.
+pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &str, logs: &[Log]) {
+    let is_transfer = |Hash(event): &Hash| [TRANSFER, SINGLE, BATCH].contains(&event.as_str());
+    let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
+    for (number, log) in transfers.enumerate() {
+        let place = format!("{transaction}#{number}");
+        let movements = log.movements(payments.network);
+        let is_batch = movements.len() > 1;
+        for (index, Movement { moved, from, to, amount }) in movements.into_iter().enumerate() {
+            let is_flood = matches!(moved, MovedToken::Erc1155(_)) && amount > MAX_UNITS;
+            // Anybody can make a contract log a transfer of nothing.
+            if amount.is_zero() || is_flood || !(payments.is_ours)(&to) {
+                continue;
             }
+            let Some(asset) = asset_of(payments.tokens, payments.network, &log.address, moved)
+            else {
+                payments.ignored.insert(log.address.clone());
+                continue;
+            };
+            let place = if is_batch { format!("{place}.{index}") } else { place.clone() };
+            payments.add(Payment { asset, to, amount }, place, Some([from].into()));
         }
     }
 }
@@ -221,7 +192,7 @@ pub(super) async fn why_unsupported(
         // Asks about account 1, because the answer's form is the same for all.
         let call = json!({ "to": token.id.contract(), "data": format!("0x{function}{:064x}", 1) });
         let answer: Result<String, NodeError> =
-            node.ask("eth_call", json!([call, StateAt::Latest.tag()])).await;
+            node.rpc.ask("eth_call", json!([call, "latest"])).await;
         match answer {
             // A contract that takes any call returns nothing, as WETH does. OETH returns two numbers.
             Ok(answer) if answer.len() >= "0x".len() + 64 => {
@@ -242,7 +213,7 @@ pub(super) async fn balance(
     token: &Token,
     item: Option<Item>,
     account: &Address,
-    at: StateAt,
+    height: u64,
 ) -> Result<Option<Amount>, NodeError> {
     let moved = MovedToken::of(&token.id, item);
     let owner = account.as_str().trim_start_matches("0x").to_lowercase();
@@ -257,10 +228,11 @@ pub(super) async fn balance(
         }
     };
     let call = json!({ "to": token.id.contract(), "data": data });
-    let answer: String = match node.ask("eth_call", json!([call, at.tag()])).await {
+    let answer: String = match node.rpc.ask("eth_call", json!([call, quantity::hex(height)])).await
+    {
         Err(NodeError::Rejected { .. }) => {
             // It is the contract's answer only if the node still knows the state at that height.
-            node.balance(account, at).await?;
+            node.balance(account, height).await?;
             String::new()
         }
         answer => answer?,
@@ -278,6 +250,7 @@ pub(super) async fn balance(
 mod tests {
     use super::*;
     use serde_json::Value;
+    use strongroom_domain::Tokens;
 
     const CONTRACT: &str = "0x3c499c542cef5e3811e1192ce70d8cc03d5c3359";
     const OTHER: &str = "0x5aaeb6053f3e94c9b9a09f33669435e7ef1beaed";
@@ -372,14 +345,14 @@ mod tests {
     #[test]
     fn a_flood_of_items_is_not_credited() {
         let id = format!("erc1155:{CONTRACT}").parse().unwrap();
-        let token = Token { id, decimals: 0, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 0, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([("polygon/swords".parse().unwrap(), token)].into());
         for (amount, count) in [(5, 1), (1 << 96, 1), ((1 << 96) + 1, 0)] {
             let topics = [SINGLE, &account(SENDER), &account(SENDER), &account(PAYEE)];
             let log = serde_json::from_value(logged(CONTRACT, &topics, &[7, amount])).unwrap();
             let mut is_ours = |_: &Address| true;
             let mut payments = PaymentCollector::new(Network::POLYGON, &tokens, &mut is_ours);
-            payments.add_tokens("id", &[log]);
+            add_tokens(&mut payments, "id", &[log]);
             assert_eq!(payments.arrivals.len(), count, "{amount}");
         }
     }

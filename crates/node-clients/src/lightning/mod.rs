@@ -1,69 +1,52 @@
 //! Client of the gate beside our own Lightning node. The gate's events count as blocks, and its orders as transactions.
 
-use std::sync::Arc;
-
-use serde::Serialize;
+use crate::{
+    ChainNode, Endpoint, NodeError, Rejection, RejectionReason, ScanScope, Submission,
+    TransactionStatus,
+    collector::PaymentCollector,
+    port::{Answer, Block, Delay, Holdings, IsOurs, Liquidity},
+    transport::{Dialect, Landmark, Transport},
+};
 use serde::de::DeserializeOwned;
 use serde_json::json;
-use strongroom_chains::lightning::{
-    Quote,
-    gate::{
-        Arrival, CreatedInvoice, Event, Failure, Funds, InvoiceRequest, Progress, Status, beginning,
+use strongroom_chains::{
+    self as chains, Payment, SignedTx,
+    lightning::{
+        Quote,
+        gate::{
+            Arrival, CreatedInvoice, Event, Failure, Funds, InvoiceRequest, Progress, Status,
+            beginning,
+        },
     },
 };
-use strongroom_chains::{self as chains, SignedTx};
-use strongroom_domain::deposit::{BlockRef, Origin};
-use strongroom_domain::{Address, Amount, Network, PaymentRequest, Tokens};
-
-use crate::identity::ChainIdentity;
-use crate::port::{self, Answer, Block, Delay, Held, Holdings, Inclusion, IsOurs, Liquidity};
-use crate::transport::{Repeat, Transport};
-use crate::{
-    ChainNode, ConnectError, Endpoint, Items, NodeError, Rejection, RejectionReason, Submission,
-    TransactionStatus,
-};
+use strongroom_domain::{Address, Amount, Network, PaymentRequest, Tokens, deposit::BlockRef};
 
 pub struct LightningNode {
-    http: Transport,
+    rpc: Transport,
     network: Network,
-    identity: ChainIdentity,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(LightningNode::new(endpoint, network)?))
 }
 
 impl LightningNode {
     /// Doesn't connect yet, so that the server can start while the gate is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        let http = Transport::rest(endpoint)?;
-        let identity = ChainIdentity::default();
-        Ok(Self { http, network, identity })
+        let landmark = Landmark {
+            method: "status",
+            params: json!({}),
+            read: |status| Some(status.get("chain")?.as_str()?.to_owned()),
+            expected: network.reference().to_owned(),
+        };
+        let rpc = Transport::new(endpoint, Dialect::Get, vec![landmark])?;
+        Ok(Self { rpc, network })
     }
 
     async fn status(&self) -> Result<Status, NodeError> {
-        let status = self.http.call("status", json!({}), Repeat::Idempotent).await;
-        let status: Status = self.identity.observe(status)?;
-        if status.chain != self.network.reference() {
-            return Err(NodeError::WrongChain {
-                node: self.http.name().to_owned(),
-                expected: self.network.reference().to_owned(),
-                actual: status.chain,
-            });
-        }
-        self.identity.confirm();
+        let status: Status = self.get("status").await?;
+        self.rpc.expect_chain(self.network.reference(), &status.chain)?;
         Ok(status)
     }
 
     async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, NodeError> {
-        if !self.identity.is_checked() {
-            self.status().await?;
-        }
-        let answer = self.http.call(path, json!({}), Repeat::Idempotent).await;
-        self.identity.observe(answer)
+        self.rpc.ask(path, json!({})).await
     }
 
     async fn post<T: DeserializeOwned>(
@@ -72,20 +55,12 @@ impl LightningNode {
         kind: &'static str,
         body: Vec<u8>,
     ) -> Result<T, NodeError> {
-        if !self.identity.is_checked() {
-            self.status().await?;
-        }
-        let (code, answer) = self.identity.observe(self.http.post(path, kind, body).await)?;
+        let (code, answer) = self.rpc.post(path, kind, body).await?;
         if code != 200 {
-            return Err(NodeError::Rejected {
-                node: self.http.name().to_owned(),
-                method: path.to_owned(),
-                code: code.into(),
-                message: String::from_utf8_lossy(&answer).chars().take(300).collect(),
-            });
+            return Err(self.rpc.rejected(path, code.into(), &String::from_utf8_lossy(&answer)));
         }
         serde_json::from_slice(&answer)
-            .map_err(|error| self.http.malformed(path, &error.to_string()))
+            .map_err(|error| self.rpc.malformed(path, &error.to_string()))
     }
 
     /// The event with this number. `None` if there is none yet.
@@ -96,79 +71,27 @@ impl LightningNode {
         self.get(&format!("events/{number}")).await.map(Some)
     }
 
-    async fn block_at(&self, height: u64, is_ours: IsOurs<'_>) -> Result<Option<Block>, NodeError> {
-        if height == 0 {
-            let arrivals = Vec::new();
-            let ignored = [].into();
-            return Ok(Some(Block { at: beginning(), previous: None, arrivals, ignored }));
-        }
-        let Some(Event { at, previous, arrival }) = self.event(height).await? else {
-            return Ok(None);
-        };
-        let arrival = arrival.filter(|arrival| is_ours(&arrival.to));
-        let arrivals = arrival.into_iter().map(|Arrival { to, amount, place }| port::Arrival {
-            to,
-            asset: self.network.native_asset(),
-            amount,
-            origin: Origin::Payment,
-            place,
-            // An invoice doesn't tell who has paid it.
-            senders: None,
-        });
-        let previous = Some(previous);
-        let arrivals = arrivals.collect();
-        Ok(Some(Block { at, previous, arrivals, ignored: [].into() }))
-    }
-
-    async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
-        let body = signed.raw.as_slice().to_vec();
-        Ok(match self.post("orders", "application/octet-stream", body).await? {
-            Progress::Pending { .. } | Progress::Done { .. } => Submission::Accepted,
-            Progress::Failed { reason, message } => {
-                let reason = match reason {
-                    Failure::Expired => RejectionReason::Expired,
-                    Failure::Capacity | Failure::NoRoute => RejectionReason::Undeliverable,
-                    Failure::Invalid => RejectionReason::Invalid,
-                };
-                Submission::Rejected(Rejection { reason, message })
-            }
-            Progress::Unknown => {
-                return Err(self
-                    .http
-                    .malformed("orders", "it doesn't know the order it was given"));
-            }
-        })
-    }
-
     async fn progress(&self, id: &str) -> Result<TransactionStatus, NodeError> {
         Ok(match self.get(&format!("orders/{id}")).await? {
             // A failed order has had no effect, and can be submitted again.
             Progress::Unknown | Progress::Failed { .. } => TransactionStatus::Unknown,
             Progress::Pending { .. } => TransactionStatus::InMempool,
             Progress::Done { at, cost } => {
-                let later = self.status().await?.last.height.saturating_sub(at.height);
-                let confirmations = later.saturating_add(1);
-                let succeeded = true;
-                let cost = Some(cost);
-                TransactionStatus::InBlock(Inclusion { at, confirmations, succeeded, cost })
+                TransactionStatus::in_block(at, self.status().await?.last.height, true, Some(cost))
             }
         })
     }
 
     async fn invoice(&self, to: &Address, amount: Amount) -> Result<PaymentRequest, NodeError> {
         const METHOD: &str = "invoices";
-        let body = self.json(&InvoiceRequest { to: to.clone(), amount })?;
+        let body = json!(InvoiceRequest { to: to.clone(), amount }).to_string().into_bytes();
         let invoice: CreatedInvoice = self.post(METHOD, "application/json", body).await?;
         let read = chains::payable(self.network, &invoice.invoice);
-        let asks = read.map_err(|error| self.http.malformed(METHOD, &error.to_string()))?.asks;
+        let asks = read.map_err(|error| self.rpc.malformed(METHOD, &error.to_string()))?.asks;
         match asks {
             Some((request, invoiced)) if invoiced == amount => Ok(request),
-            _ => Err(self.http.malformed(METHOD, "its invoice is for another amount")),
+            _ => Err(self.rpc.malformed(METHOD, "its invoice is for another amount")),
         }
-    }
-
-    fn json(&self, body: &impl Serialize) -> Result<Vec<u8>, NodeError> {
-        serde_json::to_vec(body).map_err(|error| self.http.malformed("", &error.to_string()))
     }
 }
 
@@ -189,10 +112,27 @@ impl ChainNode for LightningNode {
     fn block<'a>(
         &'a self,
         height: u64,
-        _tokens: &'a Tokens,
+        tokens: &'a Tokens,
         is_ours: IsOurs<'a>,
     ) -> Answer<'a, Option<Block>> {
-        Box::pin(self.block_at(height, is_ours))
+        Box::pin(async move {
+            let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
+            if height == 0 {
+                return Ok(Some(payments.into_block(beginning(), None)));
+            }
+            let Some(event) = self.event(height).await? else { return Ok(None) };
+            if let Some(Arrival { to, amount, place }) = event.arrival
+                && (payments.is_ours)(&to)
+            {
+                // An invoice doesn't tell who has paid it.
+                payments.add(
+                    Payment { asset: self.network.native_asset(), to, amount },
+                    place,
+                    None,
+                );
+            }
+            Ok(Some(payments.into_block(event.at, Some(event.previous))))
+        })
     }
 
     fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
@@ -203,7 +143,23 @@ impl ChainNode for LightningNode {
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {
-        Box::pin(self.send(signed))
+        Box::pin(async move {
+            let body = signed.raw.as_slice().to_vec();
+            Ok(match self.post("orders", "application/octet-stream", body).await? {
+                Progress::Pending { .. } | Progress::Done { .. } => Submission::Accepted,
+                Progress::Failed { reason, message } => {
+                    let reason = match reason {
+                        Failure::Expired => RejectionReason::Expired,
+                        Failure::Capacity | Failure::NoRoute => RejectionReason::Undeliverable,
+                        Failure::Invalid => RejectionReason::Invalid,
+                    };
+                    Submission::Rejected(Rejection { reason, message })
+                }
+                Progress::Unknown => {
+                    return Err(self.rpc.malformed("orders", "it has lost the order"));
+                }
+            })
+        })
     }
 
     fn status<'a>(&'a self, id: &'a str, _since: u64) -> Answer<'a, TransactionStatus> {
@@ -233,33 +189,23 @@ impl ChainNode for LightningNode {
 
     fn liquidity(&self) -> Answer<'_, Option<Liquidity>> {
         Box::pin(async move {
-            let Status { node, fills, can_send, can_receive, .. } = self.status().await?;
+            let Status { node, funding, can_send, can_receive, .. } = self.status().await?;
             let Funds { total, in_channels, in_limbo, .. } = self.get("funds").await?;
             let liquidity =
-                Liquidity { node, fills, total, in_channels, in_limbo, can_send, can_receive };
+                Liquidity { node, funding, total, in_channels, in_limbo, can_send, can_receive };
             Ok(Some(liquidity))
         })
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        _tokens: &'a Tokens,
-        _items: &'a Items,
-        _height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
         Box::pin(async move {
             let address = self.status().await?.wallet;
             let Funds { at, total, .. } = self.get("funds").await?;
-            let held = Held {
-                asset: self.network.native_asset(),
-                amount: total,
-                outpoint: None,
-                confirmations: 1,
-                address,
-            };
-            let held = Some(held).filter(|held| addresses.contains(&held.address));
-            Ok(Some(Holdings { held: held.into_iter().collect(), ..Holdings::at(at) }))
+            let mut holdings = Holdings::at(at);
+            if scope.addresses.contains(&address) {
+                holdings.add(&address, self.network.native_asset(), Some(total));
+            }
+            Ok(Some(holdings))
         })
     }
 

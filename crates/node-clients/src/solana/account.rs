@@ -2,20 +2,21 @@
 //! account. A token itself is an account too, the mint. Newer mints can have extensions, such as interest or a fee for
 //! each transfer. Some of them are a reason not to hold a token, or not to pay with it now.
 
-use std::collections::BTreeSet;
-use std::ops::Range;
-
+use super::{At, SolanaNode};
+use crate::{
+    NodeError, ScanScope,
+    collector::PaymentCollector,
+    port::{Held, Holdings},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::solana::{mint_of, parse, program, spell, token_account};
-use strongroom_chains::{Estimate, Payment};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Amount, Asset, Tokens};
-
-use super::{At, SolanaNode};
-use crate::NodeError;
-use crate::port::{Arrival, Held, Holdings};
+use std::{collections::BTreeSet, ops::Range};
+use strongroom_chains::{
+    Estimate, Payment,
+    solana::{mint_of, parse, program, spell, token_account},
+};
+use strongroom_domain::{Address, Amount, Asset, Tokens, deposit::BlockRef};
 
 /// The most accounts that nodes return together.
 const MAX_ACCOUNTS: usize = 100;
@@ -126,7 +127,7 @@ impl SolanaNode {
     ) -> Result<(u64, Vec<Option<Account>>), NodeError> {
         const METHOD: &str = "getMultipleAccounts";
         let request = json!([addresses, { "commitment": "finalized", "encoding": "base64" }]);
-        let answer: At<Vec<Option<Response>>> = self.ask(METHOD, request).await?;
+        let answer: At<Vec<Option<Response>>> = self.rpc.ask(METHOD, request).await?;
         if answer.value.len() != addresses.len() {
             return Err(self.rpc.malformed(METHOD, "another number of accounts"));
         }
@@ -206,10 +207,9 @@ impl SolanaNode {
     /// them as a difference. A fee is no reason, because the client gets what has arrived.
     pub(super) async fn drop_unsupported(
         &self,
-        tokens: &Tokens,
-        arrivals: &mut Vec<Arrival>,
-        ignored: &mut BTreeSet<Address>,
+        payments: &mut PaymentCollector<'_>,
     ) -> Result<(), NodeError> {
+        let PaymentCollector { tokens, arrivals, ignored, .. } = payments;
         let arrived: BTreeSet<Asset> = arrivals.iter().map(|arrival| arrival.asset).collect();
         for asset in arrived {
             let Some(token) = tokens.get(asset) else { continue };
@@ -224,9 +224,9 @@ impl SolanaNode {
     /// The present balances of these addresses. Nodes don't know earlier states.
     pub(super) async fn balances(
         &self,
-        addresses: &[Address],
-        tokens: &Tokens,
+        scope: ScanScope<'_>,
     ) -> Result<Option<Holdings>, NodeError> {
+        let ScanScope { addresses, tokens, .. } = scope;
         let wanted: Vec<_> =
             addresses.iter().flat_map(|owner| self.places(owner, tokens)).collect();
         let mut height = self.last_slot().await?;
@@ -241,12 +241,7 @@ impl SolanaNode {
                     let coins = Amount::new(account.lamports.into());
                     if asset.is_native() { Some(coins) } else { account.tokens() }
                 });
-                let address = address.clone();
-                let amount = amount.unwrap_or_default();
-                let asset = *asset;
-                let outpoint = None;
-                let confirmations = 1;
-                held.push(Held { address, asset, amount, outpoint, confirmations });
+                held.push(Held::balance(address, *asset, amount.unwrap_or_default()));
             }
         }
         let missing_block = || self.rpc.unavailable("it lacks the block of these balances");

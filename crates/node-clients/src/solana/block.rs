@@ -4,18 +4,19 @@
 //! Blocks are counted by slots, the short times in which one validator may make a block. A slot without
 //! a block counts as an empty block with the hash of the one before it.
 
-use std::collections::BTreeSet;
-
+use super::{ANY_VERSION, SolanaNode};
+use crate::{
+    NodeError,
+    collector::PaymentCollector,
+    port::{Block, IsOurs},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::Payment;
-use strongroom_chains::solana::{asset_of, parse, program, spell, token_account};
-use strongroom_domain::deposit::{BlockRef, Origin};
-use strongroom_domain::{Address, Amount, Network, Tokens};
-
-use super::{ANY_VERSION, SolanaNode};
-use crate::NodeError;
-use crate::port::{Arrival, Block, IsOurs};
+use strongroom_chains::{
+    Payment,
+    solana::{asset_of, parse, program, spell, token_account},
+};
+use strongroom_domain::{Address, Amount, Network, Tokens, deposit::BlockRef};
 
 /// The slot has no block, because the validator whose turn it was made none, or the node lacks it. Nodes use the
 /// second code for old slots.
@@ -113,7 +114,7 @@ impl SolanaNode {
             "maxSupportedTransactionVersion": ANY_VERSION,
         });
         let response: Result<Option<Response>, _> =
-            self.ask("getBlock", json!([slot, options])).await;
+            self.rpc.ask("getBlock", json!([slot, options])).await;
         match response {
             Ok(Some(block)) => Ok(Slot::Block(block)),
             Ok(None) => Ok(Slot::NotYet),
@@ -138,7 +139,7 @@ impl SolanaNode {
     async fn hash_before(&self, slot: u64) -> Result<String, NodeError> {
         let lacks = || self.rpc.unavailable(format!("it lacks the block at slot {slot}"));
         let request = json!([slot, 1, { "commitment": "finalized" }]);
-        let next: Vec<u64> = self.ask("getBlocksWithLimit", request).await?;
+        let next: Vec<u64> = self.rpc.ask("getBlocksWithLimit", request).await?;
         match self.slot(*next.first().ok_or_else(lacks)?, "none").await? {
             Slot::Block(next) if next.parent_slot < slot => Ok(next.previous_blockhash),
             Slot::Block(_) | Slot::Skipped | Slot::NotYet => Err(lacks()),
@@ -152,106 +153,91 @@ impl SolanaNode {
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<Block>, NodeError> {
+        let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         let response = match self.slot(height, "accounts").await? {
             Slot::Block(response) => response,
             Slot::NotYet => return Ok(None),
             Slot::Skipped => {
                 let hash = self.hash_before(height).await?;
                 let previous = Some(hash.clone());
-                let at = BlockRef { height, hash };
-                let arrivals = vec![];
-                let ignored = BTreeSet::new();
-                return Ok(Some(Block { at, previous, arrivals, ignored }));
+                return Ok(Some(payments.into_block(BlockRef { height, hash }, previous)));
             }
         };
-        let arrivals = Vec::new();
-        let ignored = BTreeSet::new();
-        let mut payments =
-            PaymentCollector { network: self.network, tokens, is_ours, arrivals, ignored };
         for transaction in
             response.transactions.iter().filter(|transaction| transaction.meta.err.is_null())
         {
-            payments.add_coins(transaction);
-            payments.add_tokens(transaction);
+            add_coins(&mut payments, transaction);
+            add_tokens(&mut payments, transaction);
         }
-        let PaymentCollector { mut arrivals, mut ignored, .. } = payments;
-        self.drop_unsupported(tokens, &mut arrivals, &mut ignored).await?;
+        self.drop_unsupported(&mut payments).await?;
         let at = BlockRef { height, hash: response.blockhash };
         let previous = (height > 0).then_some(response.previous_blockhash);
-        Ok(Some(Block { at, previous, arrivals, ignored }))
+        Ok(Some(payments.into_block(at, previous)))
     }
 }
 
-/// Collects the payments to us in a block.
-struct PaymentCollector<'a> {
-    network: Network,
-    tokens: &'a Tokens,
-    is_ours: IsOurs<'a>,
-    arrivals: Vec<Arrival>,
-    ignored: BTreeSet<Address>,
+fn add_coins(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
+    for (index, Account { pubkey, .. }) in transaction.transaction.account_keys.iter().enumerate() {
+        let lamports = transaction.meta.received(index);
+        if lamports > 0 && (payments.is_ours)(pubkey) {
+            let amount = Amount::new(lamports.into());
+            let asset = payments.network.native_asset();
+            add(payments, transaction, index, Payment { asset, to: pubkey.clone(), amount });
+        }
+    }
 }
 
-impl PaymentCollector<'_> {
-    fn add_coins(&mut self, transaction: &Transaction) {
-        for (index, Account { pubkey, .. }) in
-            transaction.transaction.account_keys.iter().enumerate()
+/// Only the account counts that wallets derive from an address, because no others are spent.
+fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
+    for after in &transaction.meta.post_token_balances {
+        let amount = transaction.meta.received_of_token(after);
+        let Some(owner) = after.owner.as_ref().filter(|_| !amount.is_zero()) else { continue };
+        if !(payments.is_ours)(owner)
+            || !is_main_account(payments.network, transaction, after, owner)
         {
-            let lamports = transaction.meta.received(index);
-            if lamports > 0 && (self.is_ours)(pubkey) {
-                let amount = Amount::new(lamports.into());
-                let asset = self.network.native_asset();
-                self.add(transaction, index, Payment { asset, to: pubkey.clone(), amount });
+            continue;
+        }
+        match asset_of(payments.tokens, payments.network, &after.mint) {
+            Some(asset) => {
+                let payment = Payment { asset, to: owner.clone(), amount };
+                add(payments, transaction, after.account_index, payment);
             }
+            None => drop(payments.ignored.insert(after.mint.clone())),
         }
     }
+}
 
-    /// Only the account counts that wallets derive from an address, because no others are spent.
-    fn add_tokens(&mut self, transaction: &Transaction) {
-        for after in &transaction.meta.post_token_balances {
-            let amount = transaction.meta.received_of_token(after);
-            let Some(owner) = after.owner.as_ref().filter(|_| !amount.is_zero()) else { continue };
-            if !(self.is_ours)(owner) || !self.is_main_account(transaction, after, owner) {
-                continue;
-            }
-            match asset_of(self.tokens, self.network, &after.mint) {
-                Some(asset) => {
-                    let payment = Payment { asset, to: owner.clone(), amount };
-                    self.add(transaction, after.account_index, payment);
-                }
-                None => drop(self.ignored.insert(after.mint.clone())),
-            }
-        }
-    }
-
-    /// Whether a token account is the one that wallets derive from its owner's address.
-    fn is_main_account(
-        &self,
-        transaction: &Transaction,
-        balance: &TokenBalance,
-        owner: &Address,
-    ) -> bool {
-        let key = |address: &Address| parse(self.network, address.as_str()).ok();
-        let main = || {
-            let program = match &balance.program_id {
-                Some(program) => key(program)?,
-                None => program::TOKEN,
-            };
-            spell(&token_account(&key(owner)?, &program, &key(&balance.mint)?).ok()?).ok()
+/// Whether a token account is the one that wallets derive from its owner's address.
+fn is_main_account(
+    network: Network,
+    transaction: &Transaction,
+    balance: &TokenBalance,
+    owner: &Address,
+) -> bool {
+    let key = |address: &Address| parse(network, address.as_str()).ok();
+    let main = || {
+        let program = match &balance.program_id {
+            Some(program) => key(program)?,
+            None => program::TOKEN,
         };
-        let account = transaction.transaction.account_keys.get(balance.account_index);
-        account.is_some_and(|account| main().as_ref() == Some(&account.pubkey))
-    }
+        spell(&token_account(&key(owner)?, &program, &key(&balance.mint)?).ok()?).ok()
+    };
+    let account = transaction.transaction.account_keys.get(balance.account_index);
+    account.is_some_and(|account| main().as_ref() == Some(&account.pubkey))
+}
 
-    fn add(&mut self, transaction: &Transaction, index: usize, payment: Payment) {
-        let Payment { asset, to, amount } = payment;
-        let Some(signature) = transaction.transaction.signatures.first() else { return };
-        let place = format!("{signature}#{index}");
-        // Only accounts that signed the transaction can have paid.
-        let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
-        let senders = Some(signers.map(|account| account.pubkey.clone()).collect());
-        let origin = Origin::Payment;
-        self.arrivals.push(Arrival { to, asset, amount, origin, place, senders });
-    }
+fn add(
+    payments: &mut PaymentCollector<'_>,
+    transaction: &Transaction,
+    index: usize,
+    payment: Payment,
+) {
+    let Some(signature) = transaction.transaction.signatures.first() else { return };
+    let place = format!("{signature}#{index}");
+    // Only accounts that signed the transaction can have paid.
+    let signers = transaction.transaction.account_keys.iter().filter(|account| account.signer);
+    let senders = Some(signers.map(|account| account.pubkey.clone()).collect());
+    payments.add(payment, place, senders);
 }
 
 #[cfg(test)]
@@ -290,13 +276,10 @@ mod tests {
     fn actual(token_account: &str, tokens: &Tokens) -> (Vec<(Asset, u128, String)>, usize) {
         let mut is_ours = |address: &Address| address.as_str() == OWN;
         let network = Network::SOLANA;
-        let arrivals = Vec::new();
-        let ignored = BTreeSet::new();
-        let mut payments =
-            PaymentCollector { network, tokens, is_ours: &mut is_ours, arrivals, ignored };
+        let mut payments = PaymentCollector::new(network, tokens, &mut is_ours);
         let transaction = transaction(token_account);
-        payments.add_coins(&transaction);
-        payments.add_tokens(&transaction);
+        add_coins(&mut payments, &transaction);
+        add_tokens(&mut payments, &transaction);
         let arrivals = payments.arrivals.into_iter();
         let arrivals =
             arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place));
@@ -308,7 +291,7 @@ mod tests {
         let coins = Network::SOLANA.native_asset();
         let usdc = "solana/usdc".parse().unwrap();
         let id = format!("token:{MINT}").parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         let tokens = Tokens([(usdc, token)].into());
         let in_coins = (coins, 5, "5signature#1".to_owned());
         let in_token = (usdc, 7, "5signature#2".to_owned());

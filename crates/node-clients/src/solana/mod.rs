@@ -11,25 +11,25 @@ mod account;
 mod block;
 mod submission;
 
-use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, PoisonError};
-
+use crate::{
+    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    port::{Answer, Block, Holdings, IsOurs},
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, Transport},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use strongroom_chains::solana::{Quote, opened_account_indices, receipt};
-use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::wallet::SingleUse;
-use strongroom_domain::{Address, Amount, Bytes, Network, Token, Tokens};
-
-use crate::identity::ChainIdentity;
-use crate::port::{Answer, Block, Holdings, IsOurs};
-use crate::progress::ScanProgress;
-use crate::transport::{Repeat, Transport};
-use crate::{
-    ChainNode, ConnectError, Endpoint, Inclusion, Items, NodeError, Submission, TransactionStatus,
+use std::{
+    collections::VecDeque,
+    sync::{Mutex, PoisonError},
+};
+use strongroom_chains::{
+    self as chains, Estimate, Payment, SignedTx,
+    solana::{Quote, opened_account_indices, receipt},
+};
+use strongroom_domain::{
+    Address, Amount, Bytes, Network, Token, Tokens, deposit::BlockRef, wallet::SingleUse,
 };
 
 /// The least that is offered for a compute unit, in millionths of a lamport. It is enough if the cluster
@@ -49,19 +49,11 @@ const ANY_VERSION: u8 = u8::MAX;
 pub struct SolanaNode {
     rpc: Transport,
     network: Network,
-    identity: ChainIdentity,
     /// The blockhashes that were returned with fees, and the last block that can contain a transaction
     /// with each.
     blockhashes: Mutex<VecDeque<(String, u64)>>,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(SolanaNode::new(endpoint, network)?))
 }
 
 /// An answer together with the slot that it is about.
@@ -116,61 +108,30 @@ struct ExecutedTransaction {
 impl SolanaNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        Ok(Self {
-            rpc: Transport::new(endpoint, "2.0")?,
-            network,
-            identity: ChainIdentity::default(),
-            blockhashes: Mutex::default(),
-            progress: ScanProgress::default(),
-        })
-    }
-
-    /// Refuses a node of another network. The answer is remembered until the node's next outage.
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() {
-            return Ok(());
-        }
-        let genesis_hash: String =
-            self.rpc.call("getGenesisHash", json!([]), Repeat::Idempotent).await?;
         // A network's CAIP-2 id has only the first 32 characters of the hash.
-        let expected = self.network.reference();
-        if !genesis_hash.starts_with(expected) {
-            return Err(NodeError::WrongChain {
-                node: self.rpc.name().to_owned(),
-                expected: expected.to_owned(),
-                actual: genesis_hash,
-            });
-        }
-        self.identity.confirm();
-        Ok(())
-    }
-
-    /// Calls a method that is safe to repeat, after checking the node's chain.
-    async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        self.identity.observe(self.rpc.call(method, params, Repeat::Idempotent).await)
+        let landmark = Landmark {
+            method: "getGenesisHash",
+            params: json!([]),
+            read: |answer| Some(answer.as_str()?.chars().take(32).collect()),
+            expected: network.reference().to_owned(),
+        };
+        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        Ok(Self { rpc, network, blockhashes: Mutex::default(), progress: ScanProgress::default() })
     }
 
     /// The last slot that the cluster has finalised. It has a block.
     async fn last_slot(&self) -> Result<u64, NodeError> {
-        self.ask("getSlot", json!([{ "commitment": "finalized" }])).await
-    }
-
-    async fn last_block(&self) -> Result<BlockRef, NodeError> {
-        let height = self.last_slot().await?;
-        let hash = self.hash_at(height).await?;
-        let hash = hash.ok_or_else(|| self.rpc.unavailable("it lacks its last block"))?;
-        Ok(BlockRef { height, hash })
+        self.rpc.ask("getSlot", json!([{ "commitment": "finalized" }])).await
     }
 
     /// The blockhash and the prices for a transaction that is planned now. Remembers when the blockhash
     /// expires, because a transaction can't enter a block after that.
     async fn current_quote(&self) -> Result<Quote, NodeError> {
         let options = json!([{ "commitment": "confirmed" }]);
-        let latest: At<LatestBlockhash> = self.ask("getLatestBlockhash", options).await?;
+        let latest: At<LatestBlockhash> = self.rpc.ask("getLatestBlockhash", options).await?;
         let LatestBlockhash { blockhash, last_valid_block_height } = latest.value;
         let recent_fees: Vec<RecentFee> =
-            self.ask("getRecentPrioritizationFees", json!([])).await?;
+            self.rpc.ask("getRecentPrioritizationFees", json!([])).await?;
         let mut unit_prices: Vec<u64> =
             recent_fees.iter().map(|fee| fee.prioritization_fee).collect();
         unit_prices.sort_unstable();
@@ -178,7 +139,7 @@ impl SolanaNode {
         let upper_quartile = unit_prices.get(unit_prices.len() * 3 / 4).copied();
         let unit_price = upper_quartile.unwrap_or_default().max(MIN_COMPUTE_UNIT_PRICE);
         // The deposit that the network demands for the receipt, an account with one byte.
-        let rent: u64 = self.ask("getMinimumBalanceForRentExemption", json!([1])).await?;
+        let rent: u64 = self.rpc.ask("getMinimumBalanceForRentExemption", json!([1])).await?;
         let mut blockhashes = self.blockhashes.lock().unwrap_or_else(PoisonError::into_inner);
         if blockhashes.iter().all(|(earlier, _)| *earlier != blockhash) {
             blockhashes.truncate(VALID_FOR_BLOCKS);
@@ -192,7 +153,7 @@ impl SolanaNode {
     async fn transaction_status(&self, id: &str) -> Result<TransactionStatus, NodeError> {
         let request = json!([[id], { "searchTransactionHistory": true }]);
         let status: At<Vec<Option<SignatureStatus>>> =
-            self.ask("getSignatureStatuses", request).await?;
+            self.rpc.ask("getSignatureStatuses", request).await?;
         let status = status.value.into_iter().next().flatten();
         let Some(status) = status.filter(|status| status.err.is_null()) else {
             return Ok(TransactionStatus::Unknown);
@@ -205,10 +166,12 @@ impl SolanaNode {
         let missing_block = || self.rpc.unavailable(format!("it lacks the block of {id}"));
         let hash = self.hash_at(height).await?.ok_or_else(missing_block)?;
         let cost = Some(self.cost(id).await?);
-        let later_blocks = self.last_slot().await?.saturating_sub(height);
-        let confirmations = later_blocks.saturating_add(1);
-        let at = BlockRef { height, hash };
-        Ok(TransactionStatus::InBlock(Inclusion { at, confirmations, succeeded: true, cost }))
+        Ok(TransactionStatus::in_block(
+            BlockRef { height, hash },
+            self.last_slot().await?,
+            true,
+            cost,
+        ))
     }
 
     /// The bytes and the effects of a finalised transaction.
@@ -217,7 +180,8 @@ impl SolanaNode {
         let options = json!({
             "commitment": "finalized", "encoding": "base64", "maxSupportedTransactionVersion": ANY_VERSION,
         });
-        let executed: Option<ExecutedTransaction> = self.ask(METHOD, json!([id, options])).await?;
+        let executed: Option<ExecutedTransaction> =
+            self.rpc.ask(METHOD, json!([id, options])).await?;
         let Some(ExecutedTransaction { transaction: (base64, _), meta }) = executed else {
             return Err(self.rpc.unavailable(format!("it lacks the transaction {id}")));
         };
@@ -239,7 +203,7 @@ impl SolanaNode {
     /// signature, and signers can sign the same payment more than once.
     async fn receipt_creator(&self, account: &Address) -> Result<Option<Bytes>, NodeError> {
         let request = json!([account, { "commitment": "finalized" }]);
-        let mentions: Vec<Mention> = self.ask("getSignaturesForAddress", request).await?;
+        let mentions: Vec<Mention> = self.rpc.ask("getSignaturesForAddress", request).await?;
         // The node returns the newest first. This begins with the oldest, because strangers can pay to the
         // account after it was created.
         let succeeded = mentions.into_iter().rev().filter(|mention| mention.err.is_null());
@@ -255,7 +219,12 @@ impl SolanaNode {
 
 impl ChainNode for SolanaNode {
     fn tip(&self) -> Answer<'_, BlockRef> {
-        Box::pin(self.last_block())
+        Box::pin(async move {
+            let height = self.last_slot().await?;
+            let hash = self.hash_at(height).await?;
+            let hash = hash.ok_or_else(|| self.rpc.unavailable("it lacks its last block"))?;
+            Ok(BlockRef { height, hash })
+        })
     }
 
     fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
@@ -305,22 +274,12 @@ impl ChainNode for SolanaNode {
     }
 
     fn spender<'a>(&'a self, used: &'a SingleUse, _since: u64) -> Answer<'a, Option<Bytes>> {
-        match used {
-            SingleUse::Receipt(receipt) => Box::pin(self.receipt_creator(receipt)),
-            SingleUse::Output(_) | SingleUse::Nonce(_) | SingleUse::Transaction(_) => {
-                Box::pin(async { Ok(None) })
-            }
-        }
+        let SingleUse::Receipt(receipt) = used else { return Box::pin(async { Ok(None) }) };
+        Box::pin(self.receipt_creator(receipt))
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        _items: &'a Items,
-        _height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(self.balances(addresses, tokens))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(self.balances(scope))
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {

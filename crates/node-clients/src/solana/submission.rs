@@ -5,31 +5,23 @@
 //! block. And each payment creates an account that belongs to its transfer, the receipt: if it exists,
 //! another attempt has paid.
 
+use super::{At, SolanaNode};
+use crate::{
+    NodeError, RejectionReason, Submission,
+    transport::shorten,
+    verdict::{Verdict, interpret},
+};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::sync::PoisonError;
-use strongroom_chains::solana::blockhash;
-use strongroom_chains::{Estimate, SignedTx};
+use strongroom_chains::{Estimate, SignedTx, solana::blockhash};
 use strongroom_domain::Bytes;
-
-use super::{At, SolanaNode};
-use crate::transport::{Repeat, shorten};
-use crate::{NodeError, Rejection, RejectionReason, Submission};
 
 /// The transaction failed in a simulation.
 const SIMULATION_FAILED: i64 = -32_002;
 /// A signature is invalid, or the bytes are not a transaction.
 const NO_TRANSACTION: [i64; 2] = [-32_003, -32_602];
-
-/// The meaning of a node's refusal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Known,
-    /// The node doesn't know the blockhash: it has expired, or the node is behind.
-    NoBlockhash,
-    No(RejectionReason),
-}
 
 /// Depends on the texts of agave, because the code is the same for all simulations.
 fn verdict(code: i64, message: &str) -> Option<Verdict> {
@@ -47,7 +39,8 @@ fn verdict(code: i64, message: &str) -> Option<Verdict> {
     Some(if says(&["already been processed"]) {
         Verdict::Known
     } else if says(&["blockhash not found"]) {
-        Verdict::NoBlockhash
+        // The blockhash has expired, or the node is behind. `send` finds out which.
+        Verdict::No(RejectionReason::Expired)
     } else if says(&["instruction 3: custom program error: 0x0"]) {
         // This instruction creates the transfer's receipt, which exists already: another attempt has paid.
         Verdict::No(RejectionReason::Superseded)
@@ -89,38 +82,22 @@ impl SolanaNode {
             "encoding": "base64", "commitment": "confirmed", "sigVerify": false, "replaceRecentBlockhash": true,
         });
         let parameters = json!([STANDARD.encode(unsigned), options]);
-        let simulated: At<Simulated> = self.ask("simulateTransaction", parameters).await?;
+        let simulated: At<Simulated> = self.rpc.ask("simulateTransaction", parameters).await?;
         Ok(simulated.value.estimate())
     }
 
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
         const METHOD: &str = "sendTransaction";
-        self.ensure_chain().await?;
         let options = json!({ "encoding": "base64", "preflightCommitment": "confirmed" });
         let request = json!([STANDARD.encode(signed.raw.as_slice()), options]);
-        let sent: Result<String, NodeError> =
-            self.identity.observe(self.rpc.call(METHOD, request, Repeat::Never).await);
-        let (verdict, message) = match sent {
+        let submission = match self.rpc.ask_once::<String>(METHOD, request, None).await {
             Ok(id) => return self.rpc.accepted(METHOD, &id, signed),
-            Err(error) => match &error {
-                NodeError::Rejected { code, message, .. } => match verdict(*code, message) {
-                    Some(verdict) => (verdict, message.clone()),
-                    None => return Err(error),
-                },
-                NodeError::Unavailable { .. }
-                | NodeError::Malformed { .. }
-                | NodeError::WrongChain { .. } => return Err(error),
-            },
+            Err(error) => interpret(error, verdict)?,
         };
-        let reason = match verdict {
-            Verdict::Known => return Ok(Submission::AlreadyKnown),
-            Verdict::No(reason) => reason,
-            Verdict::NoBlockhash if self.is_valid(signed).await? => {
-                return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
-            }
-            Verdict::NoBlockhash => RejectionReason::Expired,
-        };
-        Ok(Submission::Rejected(Rejection { reason, message }))
+        if submission.is_rejected_as(RejectionReason::Expired) && self.is_valid(signed).await? {
+            return Err(self.rpc.unavailable("it doesn't know a recent block yet"));
+        }
+        Ok(submission)
     }
 
     /// Whether the blockhash of a transaction is known to be valid still. Several nodes can answer at one
@@ -134,7 +111,7 @@ impl SolanaNode {
         };
         let Some(last) = last else { return Ok(false) };
         let height: u64 =
-            self.ask("getBlockHeight", json!([{ "commitment": "confirmed" }])).await?;
+            self.rpc.ask("getBlockHeight", json!([{ "commitment": "confirmed" }])).await?;
         Ok(height <= last)
     }
 }
@@ -148,7 +125,11 @@ mod tests {
     fn an_unknown_refusal_stays_an_error() {
         let failed = |what: &str| format!("Transaction simulation failed: {what}");
         for (code, message, expected) in [
-            (-32_002, failed("Blockhash not found"), Some(Verdict::NoBlockhash)),
+            (
+                -32_002,
+                failed("Blockhash not found"),
+                Some(Verdict::No(crate::RejectionReason::Expired)),
+            ),
             (-32_002, failed("This transaction has already been processed"), Some(Verdict::Known)),
             (
                 -32_002,

@@ -1,17 +1,15 @@
 //! Accounts: nonces, balances, and what a payment would use. An account is a contract here. Its deployment takes the
 //! network's nonce 0, so its first payment has nonce 1 on the network, and 0 in the log.
 
+use super::{CONTRACT_NOT_FOUND, StarknetNode, at, felt::Felt};
+use crate::{NodeError, ScanScope, port::Holdings};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::starknet::{Word, contract, felt, keccak, parse, trial};
-use strongroom_chains::{Estimate, Payment};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Amount, Tokens};
-
-use super::felt::Felt;
-use super::{CONTRACT_NOT_FOUND, StarknetNode, at};
-use crate::NodeError;
-use crate::port::Holdings;
+use strongroom_chains::{
+    Estimate, Payment,
+    starknet::{Word, contract, felt, keccak, parse, trial},
+};
+use strongroom_domain::{Address, Amount, Tokens, deposit::BlockRef};
 
 const CALL: &str = "starknet_call";
 
@@ -59,24 +57,6 @@ impl StarknetNode {
         nonce.map(Some).ok_or_else(|| self.rpc.malformed(METHOD, "more than 64 bits"))
     }
 
-    /// Returns a message if a transaction in a block up to `height` has used the log's nonce. The network's
-    /// are higher by 1, because an account's deployment has the first.
-    pub(super) async fn is_used(
-        &self,
-        from: &Address,
-        number: u64,
-        height: u64,
-    ) -> Result<Option<String>, NodeError> {
-        let nonce = self.nonce(&self.word(from)?, &at(height)).await?.unwrap_or_default();
-        let next = nonce.saturating_sub(1);
-        Ok((next > number).then(|| {
-            format!(
-                "account nonce {number} of the wallet is used. The account's next nonce is {next}, which \
-                 the network counts as {nonce}"
-            )
-        }))
-    }
-
     /// An account that isn't deployed can't be tried. Its first payment has the usual limits, for which `gas: 0` stands.
     pub(super) async fn try_payment(
         &self,
@@ -97,7 +77,7 @@ impl StarknetNode {
             "transactions": [transaction],
             "simulation_flags": ["SKIP_VALIDATE", "SKIP_FEE_CHARGE"],
         });
-        let tried: Vec<Simulated> = self.ask(METHOD, request).await?;
+        let tried: Vec<Simulated> = self.rpc.ask(METHOD, request).await?;
         let [Simulated { fee_estimation, transaction_trace }] = tried.as_slice() else {
             return Err(self.rpc.malformed(METHOD, "expected the result of one transaction"));
         };
@@ -113,10 +93,9 @@ impl StarknetNode {
 
     pub(super) async fn balances(
         &self,
-        addresses: &[Address],
-        tokens: &Tokens,
-        height: u64,
+        scope: ScanScope<'_>,
     ) -> Result<Option<Holdings>, NodeError> {
+        let ScanScope { addresses, tokens, height, .. } = scope;
         let chain_changed = || self.rpc.unavailable("its chain changed while balances were read");
         let hash = self.header(&at(height)).await?.ok_or_else(chain_changed)?.at().hash;
         let native = self.network.native_asset();

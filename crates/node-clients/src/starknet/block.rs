@@ -1,19 +1,20 @@
 //! Blocks, the payments to us in them, and what became of our transactions. STRK is a token like others here, so all
 //! payments are events that contracts logged.
 
-use std::collections::BTreeSet;
-
+use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at, felt::Felt};
+use crate::{
+    NodeError, TransactionStatus,
+    collector::PaymentCollector,
+    moved::has_moved,
+    port::{Block, IsOurs},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::starknet::{Quote, Word, asset_of, felt, keccak, spell};
-use strongroom_domain::deposit::{BlockRef, Origin};
-use strongroom_domain::{Amount, Network, Tokens};
-
-use super::felt::Felt;
-use super::{BLOCK_NOT_FOUND, StarknetNode, TRANSACTION_NOT_FOUND, at};
-use crate::moved::has_moved;
-use crate::port::{Arrival, Block, IsOurs};
-use crate::{Inclusion, NodeError, TransactionStatus};
+use strongroom_chains::{
+    Payment,
+    starknet::{Quote, Word, asset_of, felt, keccak, spell},
+};
+use strongroom_domain::{Amount, Network, Tokens, deposit::BlockRef};
 
 const WHOLE_BLOCK: &str = "starknet_getBlockWithReceipts";
 
@@ -41,7 +42,7 @@ struct Event {
 #[derive(Deserialize)]
 struct Receipt {
     transaction_hash: Felt,
-    actual_fee: Payment,
+    actual_fee: ActualFee,
     execution_status: String,
     /// Missing until the transaction is in a complete block.
     block_hash: Option<Felt>,
@@ -52,7 +53,7 @@ struct Receipt {
 }
 
 #[derive(Deserialize)]
-struct Payment {
+struct ActualFee {
     amount: Felt,
 }
 
@@ -165,27 +166,27 @@ impl StarknetNode {
         let Some(WholeBlock { block_hash, parent_hash, transactions }) = block else {
             return Ok(None);
         };
-        let mut arrivals = Vec::new();
-        let mut ignored = BTreeSet::new();
+        let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for WithReceipt { receipt, .. } in transactions {
             let transfers = receipt.events.iter().filter(|event| event.is_transfer());
             for (number, event) in transfers.enumerate() {
                 let moved = event.moved().filter(|moved| !moved.amount.is_zero());
                 let Some(Moved { token, from, to, amount }) = moved else { continue };
-                let Some(to) = spell(&to.0).ok().filter(|to| is_ours(to)) else { continue };
+                let Some(to) = spell(&to.0).ok().filter(|to| (payments.is_ours)(to)) else {
+                    continue;
+                };
                 if let Some(asset) = asset_of(tokens, self.network, &token.0) {
                     let place = format!("{}#{number}", receipt.transaction_hash.id());
                     let senders = spell(&from.0).ok().map(|from| [from].into());
-                    let origin = Origin::Payment;
-                    arrivals.push(Arrival { to, asset, amount, origin, place, senders });
+                    payments.add(Payment { asset, to, amount }, place, senders);
                 } else {
-                    ignored.extend(spell(&token.0));
+                    payments.ignored.extend(spell(&token.0));
                 }
             }
         }
         let at = BlockRef { height, hash: block_hash.id() };
         let previous = (height > 0).then(|| parent_hash.id());
-        Ok(Some(Block { at, previous, arrivals, ignored }))
+        Ok(Some(payments.into_block(at, previous)))
     }
 
     pub(super) async fn transaction_status(
@@ -194,7 +195,7 @@ impl StarknetNode {
     ) -> Result<TransactionStatus, NodeError> {
         const METHOD: &str = "starknet_getTransactionReceipt";
         let hash = Felt::try_from(format!("0x{id}"));
-        let hash = hash.map_err(|error| self.rpc.malformed(METHOD, &error.to_string()))?;
+        let hash = hash.map_err(|reason| self.rpc.malformed(METHOD, &reason))?;
         let request = || json!({ "transaction_hash": felt(&hash.0) });
         let receipt: Option<Receipt> = self.find(METHOD, request(), TRANSACTION_NOT_FOUND).await?;
         let Some(receipt) = receipt else {
@@ -204,16 +205,14 @@ impl StarknetNode {
             let waits = answer.is_some_and(|answer| {
                 answer.get("finality_status").is_none_or(|status| status != "REJECTED")
             });
-            return Ok(if waits {
-                TransactionStatus::InMempool
-            } else {
-                TransactionStatus::Unknown
-            });
+            let status =
+                if waits { TransactionStatus::InMempool } else { TransactionStatus::Unknown };
+            return Ok(status);
         };
         let (Some(height), Some(block)) = (receipt.block_number, receipt.block_hash) else {
             return Ok(TransactionStatus::InMempool);
         };
-        let sent: Sent = self.ask("starknet_getTransactionByHash", request()).await?;
+        let sent: Sent = self.rpc.ask("starknet_getTransactionByHash", request()).await?;
         let has_moved = sent.has_moved(self.network, &receipt);
         let has_moved =
             has_moved.map_err(|reason| self.rpc.malformed(METHOD, &format!("{id}: {reason}")))?;
@@ -221,15 +220,13 @@ impl StarknetNode {
         let tip = self.last_block().await?.at();
         // The chain may have changed since the receipt.
         let hash_now = self.header(&at(height)).await?.map(|header| header.block_hash);
-        match tip.height.checked_sub(height) {
-            Some(above) if hash_now == Some(block) => Ok(TransactionStatus::InBlock(Inclusion {
-                at: BlockRef { height, hash: block.id() },
-                confirmations: above.saturating_add(1),
-                succeeded: receipt.execution_status == "SUCCEEDED" && has_moved,
-                cost: Some(cost),
-            })),
-            _ => Err(self.rpc.unavailable(format!("its chain changed during a search for {id}"))),
+        if tip.height < height || hash_now != Some(block) {
+            let reason = format!("its chain changed during a search for {id}");
+            return Err(self.rpc.unavailable(reason));
         }
+        let succeeded = receipt.execution_status == "SUCCEEDED" && has_moved;
+        let at = BlockRef { height, hash: block.id() };
+        Ok(TransactionStatus::in_block(at, tip.height, succeeded, Some(cost)))
     }
 
     /// The fee that the network took. For an account's first payment it includes the transaction with number 0, which
@@ -245,7 +242,7 @@ impl StarknetNode {
             return Ok(own);
         };
         let first = self.first_block(&account.0, height).await?;
-        let block: WholeBlock = self.ask(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
+        let block: WholeBlock = self.rpc.ask(WHOLE_BLOCK, json!({ "block_id": at(first) })).await?;
         let is_first = |candidate: &&WithReceipt| {
             let has_number_0 =
                 candidate.transaction.get("nonce").is_some_and(|nonce| nonce == "0x0");

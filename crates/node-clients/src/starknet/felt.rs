@@ -9,15 +9,11 @@ use strongroom_chains::starknet::Word;
 #[serde(try_from = "String")]
 pub(super) struct Felt(pub(super) Word);
 
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("expected 0x and at most 64 hexadecimal digits; this text has {0} characters")]
-pub(super) struct FeltError(usize);
-
 impl TryFrom<String> for Felt {
-    type Error = FeltError;
+    type Error = String;
 
-    fn try_from(text: String) -> Result<Self, FeltError> {
-        let refuse = || FeltError(text.chars().count());
+    fn try_from(text: String) -> Result<Self, String> {
+        let refuse = || format!("expected 0x and at most 64 hexadecimal digits, not '{text:.80}'");
         let digits = text.strip_prefix("0x").ok_or_else(refuse)?;
         let mut word = [0; 32];
         hex::decode_to_slice(format!("{digits:0>64}"), &mut word).map_err(|_| refuse())?;

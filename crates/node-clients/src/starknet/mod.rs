@@ -6,20 +6,18 @@ mod block;
 mod felt;
 mod submission;
 
-use std::sync::Arc;
-
+use crate::{
+    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    error::absent_if,
+    port::{Answer, Block, Holdings, IsOurs},
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, Transport},
+};
+use block::Header;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Network, Spends, Tokens};
-
-use crate::identity::ChainIdentity;
-use crate::port::{Answer, Block, Holdings, IsOurs};
-use crate::progress::ScanProgress;
-use crate::transport::{Repeat, Transport};
-use crate::{ChainNode, ConnectError, Endpoint, Items, NodeError, Submission, TransactionStatus};
-use block::Header;
+use strongroom_domain::{Address, Network, Spends, Tokens, deposit::BlockRef};
 
 /// Error codes of Starknet's API specification.
 const CONTRACT_NOT_FOUND: i64 = 20;
@@ -29,16 +27,8 @@ const TRANSACTION_NOT_FOUND: i64 = 29;
 pub struct StarknetNode {
     rpc: Transport,
     network: Network,
-    identity: ChainIdentity,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(StarknetNode::new(endpoint, network)?))
 }
 
 /// The state after the block at this height.
@@ -49,44 +39,25 @@ fn at(height: u64) -> Value {
 impl StarknetNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        let rpc = Transport::new(endpoint, "2.0")?;
-        let identity = ChainIdentity::default();
-        Ok(Self { rpc, network, identity, progress: ScanProgress::default() })
+        // Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
+        let landmark = Landmark {
+            method: "starknet_chainId",
+            params: json!({}),
+            read: |answer| answer.as_str().map(str::to_owned),
+            expected: format!("0x{}", hex::encode(network.reference())),
+        };
+        let rpc = Transport::new(endpoint, Dialect::JsonRpc("2.0"), vec![landmark])?;
+        Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// Nodes write the chain's id, such as `SN_MAIN`, as the hexadecimal digits of its bytes.
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() {
-            return Ok(());
-        }
-        let chain_id: String =
-            self.rpc.call("starknet_chainId", json!({}), Repeat::Idempotent).await?;
-        let expected = format!("0x{}", hex::encode(self.network.reference()));
-        if chain_id != expected {
-            let node = self.rpc.name().to_owned();
-            return Err(NodeError::WrongChain { node, expected, actual: chain_id });
-        }
-        self.identity.confirm();
-        Ok(())
-    }
-
-    /// Calls a method that is safe to repeat, after checking the node's chain.
-    async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        self.identity.observe(self.rpc.call(method, params, Repeat::Idempotent).await)
-    }
-
-    /// Like [`Self::ask`]. `None` if the node answers with the error code `missing`.
+    /// Calls a method that is safe to repeat. `None` if the node answers with the error code `missing`.
     async fn find<T: DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
         missing: i64,
     ) -> Result<Option<T>, NodeError> {
-        match self.ask(method, params).await {
-            Err(NodeError::Rejected { code, .. }) if code == missing => Ok(None),
-            answer => answer.map(Some),
-        }
+        absent_if(self.rpc.ask(method, params).await, |code, _| code == missing)
     }
 
     async fn last_block(&self) -> Result<Header, NodeError> {
@@ -144,20 +115,22 @@ impl ChainNode for StarknetNode {
         spends: &'a Spends,
         height: u64,
     ) -> Answer<'a, Option<String>> {
-        match spends {
-            Spends::AccountNonce(number) => Box::pin(self.is_used(from, *number, height)),
-            Spends::Coins(_) | Spends::Balance { .. } => Box::pin(async { Ok(None) }),
-        }
+        Box::pin(async move {
+            let Spends::AccountNonce(number) = spends else { return Ok(None) };
+            // The network's nonces are higher by 1 than the log's, because an account's deployment has the first.
+            let nonce = self.nonce(&self.word(from)?, &at(height)).await?.unwrap_or_default();
+            let next = nonce.saturating_sub(1);
+            Ok((next > *number).then(|| {
+            format!(
+                "account nonce {number} of the wallet is used. The account's next nonce is {next}, which \
+                 the network counts as {nonce}"
+            )
+        }))
+        })
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        _items: &'a Items,
-        height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(self.balances(addresses, tokens, height))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(self.balances(scope))
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {

@@ -3,25 +3,21 @@
 //! An account is a contract, which must be deployed before it can pay. So signers sign its deployment together with its
 //! first payment, and a transaction that takes the deployment's place if somebody else has deployed the account.
 
+use super::{StarknetNode, felt::Felt};
+use crate::{
+    NodeError, Rejection, RejectionReason, Submission,
+    verdict::{Verdict, interpret},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::SignedTx;
-use strongroom_chains::starknet::{AccountDeployment, Word, submission};
-
-use super::StarknetNode;
-use super::felt::Felt;
-use crate::transport::Repeat;
-use crate::{NodeError, Rejection, RejectionReason, Submission};
+use strongroom_chains::{
+    SignedTx,
+    starknet::{AccountDeployment, Word, submission},
+};
 
 #[derive(Deserialize)]
 struct Response {
     transaction_hash: Felt,
-}
-
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    Known,
-    No(RejectionReason),
 }
 
 /// By the error codes of Starknet's API specification.
@@ -89,22 +85,12 @@ impl StarknetNode {
         } else {
             ("starknet_addInvokeTransaction", json!({ "invoke_transaction": transaction }))
         };
-        self.ensure_chain().await?;
-        let response: Result<Response, NodeError> =
-            self.identity.observe(self.rpc.call(method, request, Repeat::Never).await);
-        match response {
+        match self.rpc.ask_once(method, request, None).await {
             Ok(Response { transaction_hash }) => {
                 let Some(signed) = signed else { return Ok(Submission::Accepted) };
                 self.rpc.accepted(method, &transaction_hash.id(), signed)
             }
-            Err(NodeError::Rejected { code, message, node, method }) => match verdict(code) {
-                Some(Verdict::Known) => Ok(Submission::AlreadyKnown),
-                Some(Verdict::No(reason)) => {
-                    Ok(Submission::Rejected(Rejection { reason, message }))
-                }
-                None => Err(NodeError::Rejected { code, message, node, method }),
-            },
-            Err(error) => Err(error),
+            Err(error) => interpret(error, |code, _| verdict(code)),
         }
     }
 }

@@ -1,19 +1,22 @@
 //! JSON-RPC or plain JSON over HTTP, with limits for time, size and retries. Ignores redirects and proxy
 //! variables, because they could send credentials elsewhere.
+//!
+//! A node must show that it is on the right chain before any of its answers is used. From a wrong one, worthless coins
+//! of a test network would be credited as real ones.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
-
+use crate::{
+    endpoint::{Endpoint, Login},
+    error::NodeError,
+    port::Submission,
+};
 use rand::Rng as _;
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
-use serde_json::Value;
-use serde_json::value::RawValue;
+use serde::{Deserialize, de::DeserializeOwned};
+use serde_json::{Value, json, value::RawValue};
+use std::{
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+    time::Duration,
+};
 use strongroom_chains::SignedTx;
-
-use crate::endpoint::{Endpoint, Login};
-use crate::error::NodeError;
-use crate::port::Submission;
 
 /// The maximum size of an answer, unless a client needs more. A full Bitcoin block with verbosity 2
 /// has about 20 MB.
@@ -33,13 +36,6 @@ const IN_WARMUP: i64 = -28;
 /// "Limit exceeded" (EIP-1474): a provider's rate limit.
 const LIMIT_EXCEEDED: i64 = -32005;
 
-/// Whether a call is safe to repeat after its answer was lost.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Repeat {
-    Idempotent,
-    Never,
-}
-
 /// An error object of JSON-RPC 1.0 or 2.0.
 #[derive(Debug, Deserialize)]
 struct Fault {
@@ -54,89 +50,153 @@ struct Reply {
     error: Option<Fault>,
 }
 
+/// The form in which a node takes calls.
+#[derive(Clone, Copy)]
+pub(crate) enum Dialect {
+    /// With the field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of answers.
+    JsonRpc(&'static str),
+    /// A method is a path below the node's URL, to which the parameters are posted as a JSON object.
+    Post,
+    /// A method is a path, and the parameters are in the URL.
+    Get,
+}
+
+/// A question by which a node shows its chain.
+pub(crate) struct Landmark {
+    pub(crate) method: &'static str,
+    pub(crate) params: Value,
+    /// Takes the part out of the answer that must be `expected`.
+    pub(crate) read: fn(Value) -> Option<String>,
+    pub(crate) expected: String,
+}
+
 pub(crate) struct Transport {
     http: reqwest::Client,
     endpoint: Endpoint,
-    name: String,
-    /// The field `jsonrpc` of requests. Bitcoin Core needs "1.0" for its old form of answers. `None`
-    /// without JSON-RPC: a method is then a path below the node's URL.
-    version: Option<&'static str>,
-    /// Whether calls are GET requests, with the parameters in the URL.
-    uses_get: bool,
+    dialect: Dialect,
+    landmarks: Vec<Landmark>,
+    /// Reset by every outage, because another node may answer at the same address afterwards.
+    is_chain_checked: AtomicBool,
     next_id: AtomicU64,
-    body_limit: usize,
+    pub(crate) body_limit: usize,
 }
 
 impl Transport {
-    pub(crate) fn new(endpoint: Endpoint, version: &'static str) -> Result<Self, NodeError> {
-        Self::of(endpoint, Some(version))
-    }
-
-    /// For nodes without JSON-RPC. They get the parameters as a JSON object.
-    pub(crate) fn plain(endpoint: Endpoint) -> Result<Self, NodeError> {
-        Self::of(endpoint, None)
-    }
-
-    /// For REST APIs, whose calls are GET requests except for [`Self::post`].
-    pub(crate) fn rest(endpoint: Endpoint) -> Result<Self, NodeError> {
-        Ok(Self { uses_get: true, ..Self::of(endpoint, None)? })
-    }
-
-    fn of(endpoint: Endpoint, version: Option<&'static str>) -> Result<Self, NodeError> {
-        let name = endpoint.name();
-        let http = match endpoint.tls() {
+    /// Doesn't connect yet, so that the server can start while its node is down.
+    pub(crate) fn new(
+        endpoint: Endpoint,
+        dialect: Dialect,
+        landmarks: Vec<Landmark>,
+    ) -> Result<Self, NodeError> {
+        let builder = match endpoint.tls.as_deref() {
             Some(tls) => reqwest::Client::builder().use_preconfigured_tls(tls.clone()),
             None => reqwest::Client::builder(),
         };
-        let http = http
+        let http = builder
             .no_proxy()
             .redirect(reqwest::redirect::Policy::none())
             .pool_idle_timeout(IDLE_TIMEOUT)
-            .connect_timeout(endpoint.time_limit())
+            .connect_timeout(endpoint.time_limit)
             .build()
             .map_err(|error| NodeError::Unavailable {
-                node: name.clone(),
+                node: endpoint.name(),
                 reason: format!("no HTTP client: {error}"),
             })?;
+        let is_chain_checked = AtomicBool::new(false);
         let next_id = AtomicU64::new(1);
         let body_limit = BODY_LIMIT;
-        Ok(Self { http, endpoint, name, version, uses_get: false, next_id, body_limit })
+        Ok(Self { http, endpoint, dialect, landmarks, is_chain_checked, next_id, body_limit })
     }
 
-    #[must_use]
-    pub(crate) fn with_body_limit(mut self, bytes: usize) -> Self {
-        self.body_limit = bytes;
-        self
-    }
-
-    /// Host and port, for messages.
-    pub(crate) fn name(&self) -> &str {
-        &self.name
-    }
-
-    /// Calls a method. For a result that may be `null`, `T` must be `Option` or `()`.
-    pub(crate) async fn call<T: DeserializeOwned>(
+    /// Calls a method that is safe to repeat. For a result that may be `null`, `T` must be `Option` or `()`.
+    pub(crate) async fn ask<T: DeserializeOwned>(
         &self,
         method: &str,
         params: Value,
-        repeat: Repeat,
     ) -> Result<T, NodeError> {
-        self.call_within(self.endpoint.time_limit(), method, params, repeat).await
+        self.check_chain().await?;
+        self.call(self.endpoint.time_limit, method, &params, MAX_ATTEMPTS).await
     }
 
-    /// Like [`Self::call`], with another time limit.
-    pub(crate) async fn call_within<T: DeserializeOwned>(
+    /// Calls a method that must not be repeated after its answer was lost. Without a `limit`, the endpoint's applies.
+    pub(crate) async fn ask_once<T: DeserializeOwned>(
+        &self,
+        method: &str,
+        params: Value,
+        limit: Option<Duration>,
+    ) -> Result<T, NodeError> {
+        self.check_chain().await?;
+        self.call(limit.unwrap_or(self.endpoint.time_limit), method, &params, 1).await
+    }
+
+    async fn check_chain(&self) -> Result<(), NodeError> {
+        if self.is_chain_checked.load(Ordering::Acquire) {
+            return Ok(());
+        }
+        for Landmark { method, params, read, expected } in &self.landmarks {
+            let answer =
+                match self.call(self.endpoint.time_limit, method, params, MAX_ATTEMPTS).await {
+                    // For example, the node has not loaded the block yet that identifies its network.
+                    Err(NodeError::Rejected { message, .. }) => {
+                        let reason =
+                            format!("it can't show its chain by {method} {params}: {message}");
+                        return Err(self.unavailable(reason));
+                    }
+                    answer => answer?,
+                };
+            let actual = read(answer).ok_or_else(|| self.malformed(method, "it names no chain"))?;
+            self.expect_chain(expected, &actual)?;
+        }
+        self.is_chain_checked.store(true, Ordering::Release);
+        Ok(())
+    }
+
+    pub(crate) fn expect_chain(&self, expected: &str, actual: &str) -> Result<(), NodeError> {
+        if actual == expected {
+            return Ok(());
+        }
+        let node = self.endpoint.name();
+        Err(NodeError::WrongChain { node, expected: expected.to_owned(), actual: shorten(actual) })
+    }
+
+    /// Makes the next call check the chain again, if this answer shows an outage.
+    fn note_outage<T>(&self, answer: Result<T, NodeError>) -> Result<T, NodeError> {
+        if answer.as_ref().is_err_and(NodeError::is_unavailable) {
+            self.is_chain_checked.store(false, Ordering::Release);
+        }
+        answer
+    }
+
+    async fn call<T: DeserializeOwned>(
         &self,
         limit: Duration,
         method: &str,
-        params: Value,
-        repeat: Repeat,
+        params: &Value,
+        attempts: u32,
     ) -> Result<T, NodeError> {
-        let calling = self.call_repeatedly(limit, method, &params, repeat);
-        let raw = tokio::time::timeout(limit, calling).await.unwrap_or_else(|_| {
-            Err(self.unavailable(format!("no answer to {method} within {limit:?}")))
-        })?;
-        self.read(method, raw.as_deref())
+        // Each attempt has only a part of the time limit, so that a dead connection leaves time for another one.
+        let share = limit / attempts;
+        let calling = async {
+            let mut pause = FIRST_PAUSE;
+            for attempt in 1..attempts {
+                match self.call_once(method, params, share).await {
+                    Err(error @ NodeError::Unavailable { .. }) => {
+                        tracing::debug!(%error, method, attempt, "asking the node again");
+                    }
+                    answer => return answer,
+                }
+                // The pause has a random part, so that the clients of a node that comes back don't call it at the same time.
+                let jittered = rand::thread_rng().gen_range(pause..=pause.saturating_mul(2));
+                tokio::time::sleep(jittered).await;
+                pause = pause.saturating_mul(4);
+            }
+            self.call_once(method, params, share).await
+        };
+        let too_slow = |_| Err(self.unavailable(format!("no answer to {method} within {limit:?}")));
+        let raw =
+            self.note_outage(tokio::time::timeout(limit, calling).await.unwrap_or_else(too_slow))?;
+        let text = raw.as_deref().map_or("null", RawValue::get);
+        serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
     }
 
     /// Posts bytes to a path of a REST API. Never repeated. Returns the status and the body of the answer.
@@ -146,53 +206,16 @@ impl Transport {
         kind: &'static str,
         bytes: Vec<u8>,
     ) -> Result<(u16, Vec<u8>), NodeError> {
+        self.check_chain().await?;
         let request = self.http.post(self.path(method)).header("content-type", kind).body(bytes);
-        self.exchange(method, request.timeout(self.endpoint.time_limit())).await
-    }
-
-    fn read<T: DeserializeOwned>(
-        &self,
-        method: &str,
-        raw: Option<&RawValue>,
-    ) -> Result<T, NodeError> {
-        let text = raw.map_or("null", RawValue::get);
-        serde_json::from_str(text).map_err(|error| self.malformed(method, &error.to_string()))
+        self.note_outage(self.exchange(method, request.timeout(self.endpoint.time_limit)).await)
     }
 
     /// The address of a method that is a path.
     fn path(&self, method: &str) -> reqwest::Url {
-        let mut url = self.endpoint.url().clone();
+        let mut url = self.endpoint.url.clone();
         url.set_path(&format!("{}/{method}", url.path().trim_end_matches('/')));
         url
-    }
-
-    async fn call_repeatedly(
-        &self,
-        limit: Duration,
-        method: &str,
-        params: &Value,
-        repeat: Repeat,
-    ) -> Result<Option<Box<RawValue>>, NodeError> {
-        let attempts = match repeat {
-            Repeat::Idempotent => MAX_ATTEMPTS,
-            Repeat::Never => 1,
-        };
-        // Each attempt has only a part of the time limit, so that a dead connection leaves time for
-        // another one.
-        let share = limit / attempts;
-        let mut pause = FIRST_PAUSE;
-        let mut attempt = 1;
-        loop {
-            match self.call_once(method, params, share).await {
-                Err(error @ NodeError::Unavailable { .. }) if attempt < attempts => {
-                    tracing::debug!(%error, method, attempt, "asking the node again");
-                }
-                answer => return answer,
-            }
-            tokio::time::sleep(pause + jitter(pause)).await;
-            pause = pause.saturating_mul(4);
-            attempt += 1;
-        }
     }
 
     async fn call_once(
@@ -202,17 +225,26 @@ impl Transport {
         limit: Duration,
     ) -> Result<Option<Box<RawValue>>, NodeError> {
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        let request = match self.version {
-            Some(version) => self.http.post(self.endpoint.url().clone()).json(&serde_json::json!({
-                "jsonrpc": version, "id": id, "method": method, "params": params,
-            })),
-            None if self.uses_get => self.http.get(self.path(method)).query(params),
-            None => self.http.post(self.path(method)).json(params),
+        let request = match self.dialect {
+            Dialect::JsonRpc(version) => {
+                let call =
+                    json!({ "jsonrpc": version, "id": id, "method": method, "params": params });
+                self.http.post(self.endpoint.url.clone()).json(&call)
+            }
+            Dialect::Get => self.http.get(self.path(method)).query(params),
+            Dialect::Post => self.http.post(self.path(method)).json(params),
         };
         let (status, body) = self.exchange(method, request.timeout(limit)).await?;
-        match self.version {
-            Some(_) => self.parse_reply(method, id, status, &body),
-            None => self.parse_plain(method, status, &body),
+        if let Dialect::JsonRpc(_) = self.dialect {
+            return self.parse_reply(method, id, status, &body);
+        }
+        match serde_json::from_slice(&body) {
+            Ok(answer) if status == 200 => Ok(Some(answer)),
+            _ if status >= 500 => Err(self.unavailable(format!("it answers HTTP {status}"))),
+            Ok(_) => Err(self.rejected(method, status.into(), &String::from_utf8_lossy(&body))),
+            Err(error) => {
+                Err(self.malformed(method, &format!("HTTP {status} without JSON: {error}")))
+            }
         }
     }
 
@@ -224,7 +256,7 @@ impl Transport {
     ) -> Result<(u16, Vec<u8>), NodeError> {
         let login = self.endpoint.login().await.map_err(|reason| self.unavailable(reason))?;
         if let Some(Login { user, password }) = login {
-            request = if self.version.is_some() {
+            request = if let Dialect::JsonRpc(_) = self.dialect {
                 request.basic_auth(user, Some(password.as_str()))
             } else {
                 // Services take their key in a header of their own.
@@ -244,10 +276,9 @@ impl Transport {
                     is_text.is_some_and(|kind| kind.as_bytes().starts_with(b"text/plain"));
                 let explanation =
                     if is_text { response.chunk().await.ok().flatten() } else { None };
-                let explanation = explanation.map(|explanation| {
-                    shorten(&format!(": {}", String::from_utf8_lossy(&explanation)))
-                });
-                let explanation = explanation.unwrap_or_default();
+                let explanation =
+                    explanation.map(|text| format!(": {}", String::from_utf8_lossy(&text)));
+                let explanation = shorten(&explanation.unwrap_or_default());
                 return Err(self.unavailable(format!("it answers HTTP {status}{explanation}")));
             }
             _ => {}
@@ -261,29 +292,6 @@ impl Transport {
             body.extend_from_slice(&chunk);
         }
         Ok((status, body))
-    }
-
-    /// Parses an answer without JSON-RPC.
-    fn parse_plain(
-        &self,
-        method: &str,
-        status: u16,
-        body: &[u8],
-    ) -> Result<Option<Box<RawValue>>, NodeError> {
-        match serde_json::from_slice(body) {
-            Ok(answer) if status == 200 => Ok(Some(answer)),
-            _ if status >= 500 => Err(self.unavailable(format!("it answers HTTP {status}"))),
-            Ok(_) => {
-                let node = self.name.clone();
-                let method = method.to_owned();
-                let code = status.into();
-                let message = shorten(&String::from_utf8_lossy(body));
-                Err(NodeError::Rejected { node, method, code, message })
-            }
-            Err(error) => {
-                Err(self.malformed(method, &format!("HTTP {status} without JSON: {error}")))
-            }
-        }
     }
 
     /// Parses an answer of JSON-RPC. The body matters more than the status, because Bitcoin Core returns errors
@@ -308,12 +316,7 @@ impl Transport {
         if let Some(fault) = reply.error {
             return Err(match fault.code {
                 IN_WARMUP | LIMIT_EXCEEDED => self.unavailable(shorten(&fault.message)),
-                code => NodeError::Rejected {
-                    node: self.name.clone(),
-                    method: method.to_owned(),
-                    code,
-                    message: shorten(&fault.message),
-                },
+                code => self.rejected(method, code, &fault.message),
             });
         }
         if reply.id != id {
@@ -327,10 +330,7 @@ impl Transport {
         // Removes the URL, which may contain a provider's access key.
         let error = error.without_url();
         let cause = std::iter::successors(std::error::Error::source(&error), |e| e.source()).last();
-        match cause {
-            Some(cause) => self.unavailable(format!("{kind}: {cause}")),
-            None => self.unavailable(format!("{kind}: {error}")),
-        }
+        self.unavailable(format!("{kind}: {}", cause.unwrap_or(&error)))
     }
 
     /// Checks by the id in the node's answer that it accepted the transaction `meant`.
@@ -348,28 +348,23 @@ impl Transport {
     }
 
     pub(crate) fn unavailable(&self, reason: impl Into<String>) -> NodeError {
-        NodeError::Unavailable { node: self.name.clone(), reason: reason.into() }
+        NodeError::Unavailable { node: self.endpoint.name(), reason: reason.into() }
     }
 
     pub(crate) fn malformed(&self, method: &str, reason: &str) -> NodeError {
-        NodeError::Malformed {
-            node: self.name.clone(),
-            method: method.to_owned(),
-            reason: shorten(reason),
-        }
+        let node = self.endpoint.name();
+        NodeError::Malformed { node, method: method.to_owned(), reason: shorten(reason) }
+    }
+
+    pub(crate) fn rejected(&self, method: &str, code: i64, message: &str) -> NodeError {
+        let node = self.endpoint.name();
+        NodeError::Rejected { node, method: method.to_owned(), code, message: shorten(message) }
     }
 }
 
 /// A node's message, cut to a length that people read.
 pub(crate) fn shorten(foreign: &str) -> String {
     foreign.chars().take(MESSAGE_LIMIT).collect()
-}
-
-/// A random part of the pause, so that the clients of a node that comes back don't call it at the
-/// same time.
-fn jitter(pause: Duration) -> Duration {
-    let most = u64::try_from(pause.as_millis()).unwrap_or(u64::MAX);
-    Duration::from_millis(rand::thread_rng().gen_range(0..=most))
 }
 
 #[cfg(test)]

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 
-use super::{BODY_LIMIT, Repeat, Transport};
+use super::{BODY_LIMIT, Dialect, Transport};
 use crate::{Credentials, Endpoint, NodeError};
 
 /// Answers every request with the same bytes, each on its own connection. Never answers if `answer`
@@ -35,7 +35,7 @@ async fn serve(answer: impl Into<Option<String>>) -> (Transport, Arc<AtomicUsize
     });
     let endpoint = Endpoint::new(&url, Credentials::None).unwrap();
     let endpoint = endpoint.with_time_limit(Duration::from_millis(limit));
-    (Transport::new(endpoint, "2.0").unwrap(), request_count)
+    (Transport::new(endpoint, Dialect::JsonRpc("2.0"), Vec::new()).unwrap(), request_count)
 }
 
 async fn read_request(stream: &mut TcpStream) {
@@ -51,8 +51,17 @@ fn http(status: &str, body: &str) -> String {
     format!("HTTP/1.1 {status}\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n{body}")
 }
 
+#[derive(Clone, Copy)]
+enum Repeat {
+    Idempotent,
+    Never,
+}
+
 async fn ask(transport: &Transport, repeat: Repeat) -> Result<Value, NodeError> {
-    transport.call("method", json!([]), repeat).await
+    match repeat {
+        Repeat::Idempotent => transport.ask("method", json!([])).await,
+        Repeat::Never => transport.ask_once("method", json!([]), None).await,
+    }
 }
 
 #[tokio::test]

@@ -1,15 +1,18 @@
 //! Accounts: balances, and what a token's contract says before it is paid.
 
+use super::TronNode;
+use crate::{
+    NodeError, ScanScope,
+    moved::{HAS_SHARES, units},
+    port::Holdings,
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::tron::{Account, contract, parse};
-use strongroom_chains::{Estimate, Payment};
+use strongroom_chains::{
+    Estimate, Payment,
+    tron::{Account, contract, parse},
+};
 use strongroom_domain::{Address, Amount, Tokens};
-
-use super::TronNode;
-use crate::NodeError;
-use crate::moved::{HAS_SHARES, units};
-use crate::port::Holdings;
 
 /// Runs a contract without a transaction.
 const SIMULATE: &str = "wallet/triggerconstantcontract";
@@ -52,7 +55,7 @@ impl TronNode {
 
     fn account(&self, address: &Address) -> Result<Account, NodeError> {
         parse(self.network, address.as_str())
-            .map_err(|error| self.http.malformed(SIMULATE, &format!("{address}: {error}")))
+            .map_err(|error| self.rpc.malformed(SIMULATE, &format!("{address}: {error}")))
     }
 
     async fn simulate(
@@ -113,9 +116,9 @@ impl TronNode {
     /// The present balances of these addresses. Nodes don't know earlier states.
     pub(super) async fn balances(
         &self,
-        addresses: &[Address],
-        tokens: &Tokens,
+        scope: ScanScope<'_>,
     ) -> Result<Option<Holdings>, NodeError> {
+        let ScanScope { addresses, tokens, .. } = scope;
         let mut holdings = Holdings::at(self.last_block().await?.at());
         for (number, address) in addresses.iter().enumerate() {
             self.progress.set(number, addresses.len());

@@ -1,18 +1,20 @@
 //! Reads final blocks, the payments to us in them, and the results of our transactions.
 
-use std::collections::BTreeSet;
-
+use super::TronNode;
+use crate::{
+    NodeError, TransactionStatus,
+    collector::PaymentCollector,
+    hash::Hash,
+    moved::has_moved,
+    port::{Block, IsOurs},
+};
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_chains::tron::{Account, TokenMovement, asset_of, moves, parse, spell};
-use strongroom_domain::deposit::{BlockRef, Origin};
-use strongroom_domain::{Address, Amount, Network, Tokens};
-
-use super::TronNode;
-use crate::hash::Hash;
-use crate::moved::has_moved;
-use crate::port::{Arrival, Block, IsOurs};
-use crate::{Inclusion, NodeError, TransactionStatus};
+use strongroom_chains::{
+    Payment,
+    tron::{Account, TokenMovement, asset_of, moves, parse, spell},
+};
+use strongroom_domain::{Address, Amount, Network, Tokens, deposit::BlockRef};
 
 /// The final block with this number.
 pub(super) const BY_NUMBER: &str = "walletsolidity/getblockbynum";
@@ -166,7 +168,7 @@ impl TronNode {
             return Ok(None);
         }
         let read = serde_json::from_value(answer);
-        read.map(Some).map_err(|error| self.http.malformed(method, &error.to_string()))
+        read.map(Some).map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }
 
     /// The results of a block's transactions.
@@ -183,7 +185,7 @@ impl TronNode {
             Ok(outcomes)
         } else {
             let reason = format!("it lacks what became of the transactions in block {height}");
-            Err(self.http.unavailable(reason))
+            Err(self.rpc.unavailable(reason))
         }
     }
 
@@ -195,20 +197,16 @@ impl TronNode {
     ) -> Result<Option<Block>, NodeError> {
         let Some(response) = self.block_at(height).await? else { return Ok(None) };
         let outcomes = self.outcomes(height, response.transactions.len()).await?;
-        let arrivals = Vec::new();
-        let ignored = BTreeSet::new();
-        let mut payments =
-            PaymentCollector { network: self.network, tokens, is_ours, arrivals, ignored };
+        let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for transaction in &response.transactions {
-            payments.add_coins(transaction);
+            add_coins(&mut payments, transaction);
         }
         for outcome in &outcomes {
-            payments.add_tokens(outcome);
+            add_tokens(&mut payments, outcome);
         }
         let previous = response.block_header.raw_data.parent_hash.clone();
         let previous = previous.filter(|_| height > 0).map(|Hash(hash)| hash);
-        let PaymentCollector { arrivals, ignored, .. } = payments;
-        Ok(Some(Block { at: response.at(), previous, arrivals, ignored }))
+        Ok(Some(payments.into_block(response.at(), previous)))
     }
 
     /// Until its block is final, a transaction counts as if it waited for one.
@@ -227,13 +225,11 @@ impl TronNode {
             return Ok(TransactionStatus::Unknown);
         };
         let height = outcome.block_number;
-        let behind = || self.http.unavailable(format!("it lacks the block of {id}"));
+        let behind = || self.rpc.unavailable(format!("it lacks the block of {id}"));
         let at = self.block_at(height).await?.ok_or_else(behind)?.at();
-        let above = self.last_block().await?.at().height.saturating_sub(height);
-        let succeeded = self.has_paid(&outcome).await?;
+        let tip = self.last_block().await?.at().height;
         let cost = Some(Amount::new(outcome.fee.into()));
-        let confirmations = above.saturating_add(1);
-        Ok(TransactionStatus::InBlock(Inclusion { at, confirmations, succeeded, cost }))
+        Ok(TransactionStatus::in_block(at, tip, self.has_paid(&outcome).await?, cost))
     }
 
     /// A token has moved only if its contract logged that.
@@ -243,77 +239,63 @@ impl TronNode {
         let response: Value = self.ask(METHOD, json!({ "value": id })).await?;
         let unsigned = response.get("raw_data_hex").and_then(Value::as_str).map(hex::decode);
         let Some(Ok(unsigned)) = unsigned else {
-            return Err(self.http.malformed(METHOD, "it has no raw_data_hex"));
+            return Err(self.rpc.malformed(METHOD, "it has no raw_data_hex"));
         };
         let Some(wanted) = moves(&unsigned) else { return Ok(outcome.result.is_none()) };
         let logged = outcome.log.iter().filter_map(|log| log.moved(self.network));
         let own =
             logged.filter(|moved| (moved.contract, moved.from) == (wanted.contract, wanted.from));
-        let has_moved = has_moved(
-            wanted.amount,
-            own.map(|movement| (movement.amount, movement.to == wanted.to)),
-        )
-        .map_err(|reason| self.http.malformed(METHOD, &format!("{id}: {reason}")))?;
+        let has_moved =
+            has_moved(wanted.amount, own.map(|moved| (moved.amount, moved.to == wanted.to)));
+        let has_moved =
+            has_moved.map_err(|reason| self.rpc.malformed(METHOD, &format!("{id}: {reason}")))?;
         Ok(outcome.result.is_none() && has_moved)
     }
 }
 
-/// Collects the payments to us in a block.
-struct PaymentCollector<'a> {
-    network: Network,
-    tokens: &'a Tokens,
-    is_ours: IsOurs<'a>,
-    arrivals: Vec<Arrival>,
-    ignored: BTreeSet<Address>,
+fn add_coins(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
+    let Transaction { id: Hash(id), raw_data, ret } = transaction;
+    let has_failed = |ret: &Ret| ret.result.as_ref().is_some_and(|result| result != "SUCCESS");
+    let [Contract { kind, parameter }] = raw_data.contract.as_slice() else { return };
+    if kind != "TransferContract" || ret.iter().any(has_failed) {
+        return;
+    }
+    let Ok(Coins { owner_address, to_address: to, amount }) = Coins::deserialize(&parameter.value)
+    else {
+        return;
+    };
+    if (payments.is_ours)(&to) {
+        let paid = Payment {
+            asset: payments.network.native_asset(),
+            to,
+            amount: Amount::new(amount.into()),
+        };
+        payments.add(paid, id.clone(), Some([owner_address].into()));
+    }
 }
 
-impl PaymentCollector<'_> {
-    fn add_coins(&mut self, Transaction { id: Hash(id), raw_data, ret }: &Transaction) {
-        let has_failed = |ret: &Ret| ret.result.as_ref().is_some_and(|result| result != "SUCCESS");
-        let [Contract { kind, parameter }] = raw_data.contract.as_slice() else { return };
-        if kind != "TransferContract" || ret.iter().any(has_failed) {
-            return;
-        }
-        let Ok(Coins { owner_address, to_address: to, amount }) =
-            Coins::deserialize(&parameter.value)
-        else {
-            return;
-        };
-        if (self.is_ours)(&to) {
-            let asset = self.network.native_asset();
-            let amount = Amount::new(amount.into());
-            let origin = Origin::Payment;
-            let place = id.clone();
-            let senders = Some([owner_address].into());
-            self.arrivals.push(Arrival { to, asset, amount, origin, place, senders });
-        }
+fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {
+    if outcome.result.is_some() {
+        return;
     }
-
-    fn add_tokens(&mut self, outcome: &Outcome) {
-        if outcome.result.is_some() {
-            return;
+    for (number, log) in outcome.log.iter().enumerate() {
+        let Some(moved) = log.moved(payments.network).filter(|moved| !moved.amount.is_zero())
+        else {
+            continue;
+        };
+        let (Ok(to), Ok(contract)) = (spell(&moved.to), spell(&moved.contract)) else {
+            continue;
+        };
+        if !(payments.is_ours)(&to) {
+            continue;
         }
-        for (number, log) in outcome.log.iter().enumerate() {
-            let Some(moved) = log.moved(self.network).filter(|moved| !moved.amount.is_zero())
-            else {
-                continue;
-            };
-            let (Ok(to), Ok(contract)) = (spell(&moved.to), spell(&moved.contract)) else {
-                continue;
-            };
-            if !(self.is_ours)(&to) {
-                continue;
+        match asset_of(payments.tokens, payments.network, &moved.contract) {
+            Some(asset) => {
+                let place = format!("{}#{number}", outcome.id.0);
+                let senders = spell(&moved.from).ok().map(|from| [from].into());
+                payments.add(Payment { asset, to, amount: moved.amount }, place, senders);
             }
-            match asset_of(self.tokens, self.network, &moved.contract) {
-                Some(asset) => {
-                    let origin = Origin::Payment;
-                    let place = format!("{}#{number}", outcome.id.0);
-                    let senders = spell(&moved.from).ok().map(|from| [from].into());
-                    let amount = moved.amount;
-                    self.arrivals.push(Arrival { to, asset, amount, origin, place, senders });
-                }
-                None => drop(self.ignored.insert(contract)),
-            }
+            None => drop(payments.ignored.insert(contract)),
         }
     }
 }
@@ -347,16 +329,13 @@ mod tests {
         };
         let usdt = "tron/usdt".parse().unwrap();
         let id = format!("trc20:{TETHER}").parse().unwrap();
-        let token = Token { id, decimals: 6, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
         let admitted = Tokens([(usdt, token)].into());
         let deposits = |tokens: &Tokens, outcome: Outcome| {
             let mut is_ours = |address: &Address| address.as_str() == OWN;
             let network = Network::TRON;
-            let arrivals = Vec::new();
-            let ignored = BTreeSet::new();
-            let mut payments =
-                PaymentCollector { network, tokens, is_ours: &mut is_ours, arrivals, ignored };
-            payments.add_tokens(&outcome);
+            let mut payments = PaymentCollector::new(network, tokens, &mut is_ours);
+            add_tokens(&mut payments, &outcome);
             let arrivals = payments.arrivals.into_iter();
             let arrivals =
                 arrivals.map(|arrival| (arrival.asset, arrival.amount.units(), arrival.place));

@@ -8,35 +8,22 @@ mod account;
 mod block;
 mod submission;
 
-use std::sync::Arc;
-
-use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use crate::{
+    ChainNode, Endpoint, NodeError, ScanScope, Submission, TransactionStatus,
+    port::{Answer, Block, Holdings, IsOurs},
+    progress::ScanProgress,
+    transport::{Dialect, Landmark, Transport},
+};
+use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json};
-use strongroom_chains::tron::Quote;
-use strongroom_chains::{self as chains, Estimate, Payment, SignedTx};
-use strongroom_domain::deposit::BlockRef;
-use strongroom_domain::{Address, Network, Timestamp, Token, Tokens};
-
-use crate::identity::ChainIdentity;
-use crate::port::{Answer, Block, Holdings, IsOurs};
-use crate::progress::ScanProgress;
-use crate::transport::{Repeat, Transport};
-use crate::{ChainNode, ConnectError, Endpoint, Items, NodeError, Submission, TransactionStatus};
+use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, tron::Quote};
+use strongroom_domain::{Address, Network, Timestamp, Token, Tokens, deposit::BlockRef};
 
 pub struct TronNode {
-    http: Transport,
+    rpc: Transport,
     network: Network,
-    identity: ChainIdentity,
     /// The progress of [`ChainNode::holdings`].
     progress: ScanProgress,
-}
-
-pub(crate) fn connect(
-    network: Network,
-    endpoint: Endpoint,
-) -> Result<Arc<dyn ChainNode>, ConnectError> {
-    Ok(Arc::new(TronNode::new(endpoint, network)?))
 }
 
 #[derive(Deserialize)]
@@ -54,54 +41,28 @@ struct Parameter {
 impl TronNode {
     /// Doesn't connect yet, so that the server can start while its node is down.
     pub fn new(endpoint: Endpoint, network: Network) -> Result<Self, NodeError> {
-        let http = Transport::plain(endpoint)?;
-        let identity = ChainIdentity::default();
-        Ok(Self { http, network, identity, progress: ScanProgress::default() })
+        // The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
+        let landmark = Landmark {
+            method: block::BY_NUMBER,
+            params: json!({ "num": 0 }),
+            read: |block| {
+                let id = block.get("blockID")?.as_str()?;
+                Some(u32::from_str_radix(id.get(56..)?, 16).ok()?.to_string())
+            },
+            expected: network.reference().to_owned(),
+        };
+        let rpc = Transport::new(endpoint, Dialect::Post, vec![landmark])?;
+        Ok(Self { rpc, network, progress: ScanProgress::default() })
     }
 
-    /// The CAIP-2 id has the last 4 bytes of the first block's id, as a number.
-    async fn ensure_chain(&self) -> Result<(), NodeError> {
-        if self.identity.is_checked() {
-            return Ok(());
-        }
-        let first = json!({ "num": 0 });
-        let first: Value = self.http.call(block::BY_NUMBER, first, Repeat::Idempotent).await?;
-        let block_id = first.get("blockID").and_then(Value::as_str).unwrap_or_default();
-        let reference = self.network.reference();
-        let expected = reference.parse::<u32>().map(|number| format!("{number:08x}"));
-        if !expected.as_ref().is_ok_and(|end| block_id.ends_with(end.as_str())) {
-            return Err(NodeError::WrongChain {
-                node: self.http.name().to_owned(),
-                expected: format!("a first block that ends with {}", expected.unwrap_or_default()),
-                actual: block_id.to_owned(),
-            });
-        }
-        self.identity.confirm();
-        Ok(())
-    }
-
-    /// Calls a method that is safe to repeat, after checking the node's chain. The chain is checked again after an
-    /// outage, because another node may answer then. Errors have their own form here, with HTTP 200.
+    /// Calls a method that is safe to repeat. Errors have their own form here, with HTTP 200.
     async fn ask<T: DeserializeOwned>(&self, method: &str, params: Value) -> Result<T, NodeError> {
-        self.ensure_chain().await?;
-        let answer = self.http.call(method, params, Repeat::Idempotent).await;
-        let answer: Value = self.identity.observe(answer)?;
+        let answer: Value = self.rpc.ask(method, params).await?;
         if let Some(error) = answer.get("Error") {
-            return Err(self.http.unavailable(format!("it can't answer {method}: {error}")));
+            return Err(self.rpc.unavailable(format!("it can't answer {method}: {error}")));
         }
         serde_json::from_value(answer)
-            .map_err(|error| self.http.malformed(method, &error.to_string()))
-    }
-
-    async fn current_quote(&self) -> Result<Quote, NodeError> {
-        let last = self.last_block().await?;
-        let parameters: Parameters = self.ask("wallet/getchainparameters", json!({})).await?;
-        let price =
-            parameters.chain_parameter.iter().find(|parameter| parameter.key == "getEnergyFee");
-        let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
-        let missing = || self.http.unavailable("it doesn't know the price of energy");
-        let energy_price = price.ok_or_else(missing)?;
-        Ok(Quote { block: last.id().to_owned(), time_ms: last.time_ms(), energy_price })
+            .map_err(|error| self.rpc.malformed(method, &error.to_string()))
     }
 }
 
@@ -131,7 +92,18 @@ impl ChainNode for TronNode {
     }
 
     fn quote(&self, _within: u16) -> Answer<'_, chains::Quote> {
-        Box::pin(async move { Ok(chains::Quote::new(&self.current_quote().await?)) })
+        Box::pin(async move {
+            let last = self.last_block().await?;
+            let parameters: Parameters = self.ask("wallet/getchainparameters", json!({})).await?;
+            let price =
+                parameters.chain_parameter.iter().find(|parameter| parameter.key == "getEnergyFee");
+            let price = price.and_then(|parameter| u64::try_from(parameter.value?).ok());
+            let missing = || self.rpc.unavailable("it doesn't know the price of energy");
+            let energy_price = price.ok_or_else(missing)?;
+            let quote =
+                Quote { block: last.id().to_owned(), time_ms: last.time_ms(), energy_price };
+            Ok(chains::Quote::new(&quote))
+        })
     }
 
     fn has_code<'a>(&'a self, account: &'a Address) -> Answer<'a, bool> {
@@ -159,14 +131,8 @@ impl ChainNode for TronNode {
         Box::pin(self.transaction_status(id))
     }
 
-    fn holdings<'a>(
-        &'a self,
-        addresses: &'a [Address],
-        tokens: &'a Tokens,
-        _items: &'a Items,
-        _height: u64,
-    ) -> Answer<'a, Option<Holdings>> {
-        Box::pin(self.balances(addresses, tokens))
+    fn holdings<'a>(&'a self, scope: ScanScope<'a>) -> Answer<'a, Option<Holdings>> {
+        Box::pin(self.balances(scope))
     }
 
     fn holdings_progress(&self) -> Answer<'_, Option<u8>> {

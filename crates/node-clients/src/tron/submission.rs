@@ -4,14 +4,11 @@
 //! After an expired transaction, the server makes another one for the same payment. If the first could still get into a
 //! block, both would pay. So a transaction counts as expired only if a final block is later than its expiry.
 
-use serde::Deserialize;
-use serde_json::{Value, json};
-use strongroom_chains::SignedTx;
-use strongroom_chains::tron::expires_ms;
-
 use super::TronNode;
-use crate::transport::Repeat;
-use crate::{NodeError, Rejection, RejectionReason, Submission};
+use crate::{NodeError, RejectionReason, Submission, verdict::Verdict};
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_chains::{SignedTx, tron::expires_ms};
 
 const METHOD: &str = "wallet/broadcasthex";
 
@@ -28,20 +25,11 @@ struct Response {
     txid: String,
 }
 
-/// The meaning of a node's refusal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Verdict {
-    /// The node already has the transaction.
-    Known,
-    /// It has expired, or the node doesn't know the block that it names.
-    TooLate,
-    No(RejectionReason),
-}
-
 fn verdict(code: &str, message: &str) -> Option<Verdict> {
     Some(match code {
         "DUP_TRANSACTION_ERROR" => Verdict::Known,
-        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::TooLate,
+        // It has expired, or the node doesn't know the block that it names. `send` finds out which.
+        "TRANSACTION_EXPIRATION_ERROR" | "TAPOS_ERROR" => Verdict::No(RejectionReason::Expired),
         "BANDWITH_ERROR" => Verdict::No(RejectionReason::InsufficientFunds),
         "CONTRACT_VALIDATE_ERROR"
             if message.contains("not sufficient") || message.contains("no OwnerAccount") =>
@@ -59,25 +47,18 @@ fn verdict(code: &str, message: &str) -> Option<Verdict> {
 
 impl TronNode {
     pub(super) async fn send(&self, signed: &SignedTx) -> Result<Submission, NodeError> {
-        self.ensure_chain().await?;
         let request = json!({ "transaction": signed.raw });
-        let answer: Value =
-            self.identity.observe(self.http.call(METHOD, request, Repeat::Never).await)?;
-        let read = serde_json::from_value(answer);
         let Response { result, code, message, txid } =
-            read.map_err(|error| self.http.malformed(METHOD, &error.to_string()))?;
+            self.rpc.ask_once(METHOD, request, None).await?;
         if result {
-            return self.http.accepted(METHOD, &txid, signed);
+            return self.rpc.accepted(METHOD, &txid, signed);
         }
-        let reason = match verdict(&code, &message) {
-            Some(Verdict::Known) => return Ok(Submission::AlreadyKnown),
-            Some(Verdict::No(reason)) => reason,
-            Some(Verdict::TooLate) if self.has_expired(signed).await? => RejectionReason::Expired,
-            Some(Verdict::TooLate) | None => {
-                return Err(self.http.unavailable(format!("{code}: {message}")));
-            }
-        };
-        Ok(Submission::Rejected(Rejection { reason, message: message.chars().take(300).collect() }))
+        let unavailable = || self.rpc.unavailable(format!("{code}: {message}"));
+        let submission = verdict(&code, &message).ok_or_else(unavailable)?.with_message(&message);
+        if submission.is_rejected_as(RejectionReason::Expired) && !self.has_expired(signed).await? {
+            return Err(unavailable());
+        }
+        Ok(submission)
     }
 
     /// Whether a final block is later than the transaction's expiry. If the chain halts, its time stands still,
@@ -99,8 +80,16 @@ mod tests {
             "Contract validate error : Validate TransferContract error, balance is not sufficient.";
         for (code, message, expected) in [
             ("DUP_TRANSACTION_ERROR", "Dup transaction.", Some(Verdict::Known)),
-            ("TRANSACTION_EXPIRATION_ERROR", "Transaction expired", Some(Verdict::TooLate)),
-            ("TAPOS_ERROR", "Tapos check error.", Some(Verdict::TooLate)),
+            (
+                "TRANSACTION_EXPIRATION_ERROR",
+                "Transaction expired",
+                Some(Verdict::No(crate::RejectionReason::Expired)),
+            ),
+            (
+                "TAPOS_ERROR",
+                "Tapos check error.",
+                Some(Verdict::No(crate::RejectionReason::Expired)),
+            ),
             ("CONTRACT_VALIDATE_ERROR", poor, Some(Verdict::No(InsufficientFunds))),
             ("CONTRACT_VALIDATE_ERROR", "Invalid toAddress!", Some(Verdict::No(Invalid))),
             ("SIGERROR", "Validate signature error", Some(Verdict::No(Invalid))),

@@ -17,6 +17,7 @@ use strongroom_ledger::{Receipt, export::Pair, leaf_hash};
 use strongroom_projections::REPORTS;
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
+use strongroom_test_log::BlockingAudit as _;
 
 /// The views of docs/audit/regulator.sql, but for the one that says how old the data is.
 const VIEWS: [&str; 8] = [

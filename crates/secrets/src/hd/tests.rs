@@ -1,10 +1,8 @@
 //! Checks the published vectors of BIP 39 and SLIP-10 (`tests/vectors/SOURCES.md`).
 
-use super::{Curve, DerivationError, ExtendedKey, HARDENED, Words, WordsError, check_words};
+use super::{Words, WordsError, check_words, ed25519_key};
 use crate::{Secret, SecretText};
 use std::fmt::Write;
-
-const SEED: &str = "000102030405060708090a0b0c0d0e0f";
 
 fn bytes(hex: &str) -> Secret {
     Secret::new(hex::decode(hex).unwrap())
@@ -14,13 +12,9 @@ fn text(words: &str) -> SecretText {
     SecretText::new(words.to_owned())
 }
 
-/// Parses a path such as `m/0'/1`.
+/// Parses a path such as `m/0'/1'`.
 fn numbers(path: &str) -> Vec<u32> {
-    let number = |step: &str| match step.strip_suffix('\'') {
-        Some(hardened) => hardened.parse::<u32>().unwrap() + HARDENED,
-        None => step.parse().unwrap(),
-    };
-    path.split('/').skip(1).map(number).collect()
+    path.split('/').skip(1).map(|step| step.strip_suffix('\'').unwrap().parse().unwrap()).collect()
 }
 
 #[test]
@@ -37,21 +31,12 @@ fn keys_derived_from_a_seed_match_slip_10() {
     let rows = include_str!("../../tests/vectors/slip10.txt");
     let mut count = 0;
     for row in rows.lines() {
-        let [curve, seed, path, chain_code, private, public] =
-            row.split(' ').collect::<Vec<_>>().try_into().unwrap();
-        let curve = match curve {
-            "secp256k1" => Curve::Secp256k1,
-            "p256" => Curve::P256,
-            "ed25519" => Curve::Ed25519,
-            other => panic!("{other}"),
-        };
-        let node = ExtendedKey::master(curve, &bytes(seed)).unwrap().at(numbers(path)).unwrap();
-        assert_eq!(hex::encode(node.chain_code().expose()), chain_code, "{row}");
-        assert_eq!(hex::encode(node.secret().expose()), private, "{row}");
-        assert_eq!(hex::encode(node.public().unwrap()), public, "{row}");
+        let [seed, path, private] = row.split(' ').collect::<Vec<_>>().try_into().unwrap();
+        let key = ed25519_key(&bytes(seed), &numbers(path)).unwrap();
+        assert_eq!(hex::encode(key.expose()), private, "{row}");
         count += 1;
     }
-    assert_eq!(count, 33);
+    assert_eq!(count, 11);
 }
 
 #[test]
@@ -117,15 +102,4 @@ fn a_wrong_word_is_found_in_words_of_every_length() {
         assert_eq!(Words::wrong_word(&text(&words.join(" ")), fits), Some(6), "{bytes}");
     }
     assert_eq!(Words::wrong_word(&text("abandon"), |_| true), None);
-}
-
-#[test]
-fn short_seeds_and_normal_children_of_ed25519_keys_are_refused() {
-    let short = Secret::new(vec![1; 15]);
-    assert_eq!(
-        ExtendedKey::master(Curve::Secp256k1, &short).err(),
-        Some(DerivationError::Seed(15))
-    );
-    let master = ExtendedKey::master(Curve::Ed25519, &bytes(SEED)).unwrap();
-    assert_eq!(master.child(4).err(), Some(DerivationError::NotHardened(4)));
 }

@@ -2,11 +2,12 @@
 //! right.
 
 use bip39::{Error, Language, Mnemonic};
-use sha2::{Digest, Sha256};
 use thiserror::Error as Failure;
 use zeroize::Zeroizing;
 
 use crate::{Secret, SecretText};
+
+const MAX_WORDS: usize = 24;
 
 /// Why words are refused. Contains positions, never words.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Failure)]
@@ -64,7 +65,7 @@ impl Words {
     /// The words, separated by one space.
     pub fn to_text(&self) -> SecretText {
         // No word has more than 8 letters, so the string never grows and leaves no copy behind.
-        let mut text = String::with_capacity(24 * 9);
+        let mut text = String::with_capacity(MAX_WORDS * 9);
         for word in self.0.words() {
             if !text.is_empty() {
                 text.push(' ');
@@ -78,65 +79,21 @@ impl Words {
     /// checksum and entropy that `fits` accepts. `None` if more than one word is wrong.
     pub fn wrong_word(text: &SecretText, fits: impl Fn(&Secret) -> bool) -> Option<usize> {
         let text = normalized(text);
-        let list = Language::English.word_list();
-        let numbers: Vec<Option<u16>> = text
-            .split(' ')
-            .map(|word| u16::try_from(list.binary_search(&word).ok()?).ok())
-            .collect();
-        if !matches!(numbers.len(), 12 | 15 | 18 | 21 | 24) {
-            return None;
-        }
-        let mut tried: Zeroizing<Vec<u16>> =
-            Zeroizing::new(numbers.iter().map(|word| word.unwrap_or_default()).collect());
-        // If exactly one word is not on the list, it is the wrong one.
-        let unknown: Vec<usize> =
-            (0..numbers.len()).filter(|place| numbers.get(*place) == Some(&None)).collect();
-        let places = match unknown.as_slice() {
-            [] => (0..numbers.len()).collect(),
-            [only] => vec![*only],
-            [_, _, ..] => return None,
+        let words: Vec<&str> = text.split(' ').collect();
+        let fits_with = |index: usize, replacement: &str| {
+            let tried = words
+                .iter()
+                .enumerate()
+                .map(|(at, word)| if at == index { replacement } else { *word });
+            let tried = Zeroizing::new(tried.collect::<Vec<_>>().join(" "));
+            let mnemonic = Mnemonic::parse_in_normalized(Language::English, &tried);
+            mnemonic.is_ok_and(|mnemonic| fits(&Self(mnemonic).entropy()))
         };
-        for place in places {
-            let original_word = tried.get(place).copied()?;
-            // Every word of the list.
-            for word in 0..2048 {
-                *tried.get_mut(place)? = word;
-                if entropy(&tried).is_some_and(|entropy| fits(&entropy)) {
-                    return place.checked_add(1);
-                }
-            }
-            *tried.get_mut(place)? = original_word;
-        }
-        None
+        let list = Language::English.word_list();
+        let index = (0..words.len().min(MAX_WORDS))
+            .find(|index| list.iter().any(|word| fits_with(*index, word)))?;
+        index.checked_add(1)
     }
-}
-
-/// Decodes word numbers, and returns the entropy if the checksum is right. Each number has 11 bits.
-/// One bit in 33 belongs to the checksum, which is the first bits of the SHA-256 of the rest (BIP
-/// 39, "Generating the mnemonic").
-fn entropy(numbers: &[u16]) -> Option<Secret> {
-    // 24 words have 33 bytes, so the vector never grows and leaves no copy behind.
-    let mut bytes = Zeroizing::new(Vec::with_capacity(34));
-    // Bits that don't fill a byte yet, and their number.
-    let mut buffer = 0_u32;
-    let mut bits = 0_u32;
-    for number in numbers {
-        buffer = (buffer << 11) | u32::from(*number);
-        bits = bits.checked_add(11)?;
-        while bits >= 8 {
-            bits = bits.checked_sub(8)?;
-            bytes.push(u8::try_from((buffer >> bits) & 0xff).ok()?);
-        }
-    }
-    // The remaining bits belong to the checksum. With 24 words it has 8 bits, so none remain.
-    let checksum_bits = u32::try_from(numbers.len() / 3).ok()?;
-    let length = numbers.len() / 3 * 4;
-    let last = bytes.get(length).copied();
-    let checksum = last.map_or_else(|| buffer << 8_u32.checked_sub(bits).unwrap_or(8), u32::from);
-    let hash = Sha256::digest(bytes.get(..length)?);
-    let shift = 8_u32.checked_sub(checksum_bits)?;
-    let is_valid = (u32::from(*hash.first()?) >> shift) == ((checksum & 0xff) >> shift);
-    is_valid.then(|| Secret::new(bytes.get(..length).unwrap_or_default().to_vec()))
 }
 
 fn normalized(text: &SecretText) -> Zeroizing<String> {

@@ -1,18 +1,18 @@
 //! What an administrator of the server could do to a log. Every change must be noticed.
 
-use strongroom_store::conformance::append_after;
 use strongroom_store::ledger::ChainError;
 use strongroom_store::{
     Append, AppendError, AppendLog, OpenError, Options, Position, ReadError, ReadLog,
 };
 use strongroom_store_kurrentdb::KurrentLog;
+use strongroom_test_log::append_after;
 
 use crate::stand_in::ProtocolStandIn;
 use crate::wire::Recorded;
 use crate::{keyed, open};
 
 /// A log with eight entries. With the last one is an outcome, which is the answer that repetitions of its request get.
-/// A refused request has only an outcome, in the stream `ledger-outcomes`.
+/// A refused request has only an outcome, in the stream `ledger-refusals`.
 async fn log_with_eight_entries(server: &ProtocolStandIn) -> KurrentLog {
     let log = open(server, "ledger").await;
     for _ in 0..3 {
@@ -90,10 +90,10 @@ async fn outcomes_that_are_changed_are_noticed() {
     reopen_error(&server).await;
     let server = ProtocolStandIn::start().await;
     let log = log_with_eight_entries(&server).await;
-    server.tamper("ledger-outcomes", |events| change(events.last_mut().unwrap()));
+    server.tamper("ledger-refusals", |events| change(events.last_mut().unwrap()));
     assert!(log.outcome("tester", "refused").await.is_err());
     let error = reopen_error(&server).await;
-    assert!(error.to_string().contains("ledger-outcomes at revision 1"), "{error}");
+    assert!(error.to_string().contains("ledger-refusals at revision 1"), "{error}");
 }
 
 /// It is noticed while the log is open, and by the stored refusals when it is opened again.
@@ -135,8 +135,8 @@ async fn a_tombstone_is_tampering() {
     assert!(matches!(&log, Err(AppendError::Stopped { reason }) if reason.contains("tombstone")));
     let server = ProtocolStandIn::start().await;
     log_with_eight_entries(&server).await;
-    server.tombstone("ledger-outcomes");
-    assert!(reopen_error(&server).await.to_string().contains("ledger-outcomes"));
+    server.tombstone("ledger-refusals");
+    assert!(reopen_error(&server).await.to_string().contains("ledger-refusals"));
 }
 
 #[tokio::test]
@@ -147,7 +147,7 @@ async fn a_stream_that_the_server_may_cut_is_refused() {
         ("ledger", r#"{"$tb":3}"#),
         // A deleted stream before it is scavenged.
         ("ledger", r#"{"$tb":9223372036854775807}"#),
-        ("ledger-outcomes", r#"{"$maxCount":1}"#),
+        ("ledger-refusals", r#"{"$maxCount":1}"#),
         ("ledger", "no json"),
     ] {
         let server = ProtocolStandIn::start().await;

@@ -26,7 +26,7 @@ const MAX_TOKENS: usize = 1_000;
 const MAX_DECIMALS: u8 = 38;
 
 pub(super) fn invalid<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::PolicyInvalid, reason))
+    Rule::PolicyInvalid.refuse(reason)
 }
 
 impl Policy {
@@ -150,9 +150,9 @@ impl Policy {
         if let Some(rules) = &self.compliance {
             rules.check()?;
         }
-        if let Some(PriceSource { key, max_age_s, reference }) = &self.prices {
-            if !reference.is_id() {
-                return invalid(format!("prices can't be in `{reference}`: write it as usd"));
+        if let Some(PriceSource { key, max_age_s, currency }) = &self.prices {
+            if !currency.is_id() {
+                return invalid(format!("prices can't be in `{currency}`: write it as usd"));
             }
             if !statement::is_public_key(key) {
                 return invalid(format!(
@@ -194,8 +194,8 @@ impl Policy {
             if token.decimals > MAX_DECIMALS {
                 return invalid(format!("{asset} may have at most {MAX_DECIMALS} decimals"));
             }
-            if token.least_sweep.is_zero() {
-                return invalid(format!("{asset} needs a least_sweep of at least 1"));
+            if token.min_sweep.is_zero() {
+                return invalid(format!("{asset} needs a min_sweep of at least 1"));
             }
         }
         Ok(())

@@ -2,7 +2,7 @@
 
 use crate::{
     Amount, Rule,
-    policy::{world::*, *},
+    policy::{tests::world::*, *},
 };
 
 /// RFC 8032, section 7.1, test 1.
@@ -30,8 +30,8 @@ fn tiers(policy: &mut Policy, steps: Vec<Step>) {
     add(policy, Tiers { measure: Measure::ReferenceValue, steps });
 }
 
-fn velocity(policy: &mut Policy, window_s: u64, most: VelocityLimit) {
-    add(policy, Velocity { window_s, per: LimitPer::All, most });
+fn velocity(policy: &mut Policy, window_s: u64, max: VelocityLimit) {
+    add(policy, Velocity { window_s, per: LimitPer::All, max });
 }
 
 fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
@@ -126,7 +126,7 @@ fn an_admitted_token_can_only_be_closed() {
         (true, true),
         "an officer can close it at once"
     );
-    assert_eq!(after(&|token| token.least_sweep = Amount::ZERO), (true, false));
+    assert_eq!(after(&|token| token.min_sweep = Amount::ZERO), (true, false));
     assert!(!after(&|token| token.decimals = 7).0);
     assert!(!after(&|token| token.id = "erc20:0xcd".parse().expect("an id")).0);
     let gone = sound();
@@ -137,13 +137,13 @@ fn an_admitted_token_can_only_be_closed() {
 #[test]
 fn everybody_can_be_paid_only_within_a_limit_over_time() {
     let allows_over =
-        |window_s, network: Network, (limited, per, most): (Network, LimitPer, VelocityLimit)| {
+        |window_s, network: Network, (limited, per, max): (Network, LimitPer, VelocityLimit)| {
             let mut policy = sound();
             let address = address("any");
             let label = label("anybody");
             policy.destinations.push(Destination { network, address, label });
             let scope = Scope { networks: [limited].into(), ..Scope::default() };
-            policy.rules.push(scoped("x", scope, Velocity { window_s, per, most }));
+            policy.rules.push(scoped("x", scope, Velocity { window_s, per, max }));
             policy.check().is_ok()
         };
     let allows = |network, limit| allows_over(DAY, network, limit);
@@ -187,12 +187,12 @@ fn an_officer_can_lower_what_upkeep_may_cost_and_not_raise_it() {
 
 #[test]
 fn an_officer_can_only_drop_peers_of_our_node() {
-    let with = |fills: &str, peers: &[&str]| {
+    let with = |funding: &str, peers: &[&str]| {
         let account = AccountId(id(1));
         let cap = Amount::new(10);
         let per_day = Amount::new(100);
         let peers = peers.iter().map(|peer| address(peer)).collect();
-        let node = Some(OwnNode { fills: address(fills), peers });
+        let node = Some(OwnNode { funding: address(funding), peers });
         let mut policy = sound();
         policy.upkeep = [(Network::LIGHTNING, Upkeep { account, cap, per_day, node })].into();
         policy
@@ -293,7 +293,7 @@ fn a_rule_about_values_needs_a_price_source() {
         ),
         (
             Scope::default(),
-            Demand::Velocity(Velocity { window_s: DAY, per: LimitPer::All, most: value }),
+            Demand::Velocity(Velocity { window_s: DAY, per: LimitPer::All, max: value }),
         ),
     ];
     for (scope, demand) in demands {

@@ -13,11 +13,7 @@ use super::{
 use std::collections::{BTreeMap, BTreeSet};
 
 #[cfg(test)]
-mod order;
-#[cfg(test)]
 mod tests;
-#[cfg(test)]
-mod wording;
 
 /// How one rule judges a transfer.
 pub(crate) struct RuleAnswer {
@@ -134,14 +130,12 @@ impl Evaluation<'_> {
         let case = self.case;
         let intent = self.case.intent;
         let paid = intent.asset.without_item();
-        let fits_all_sets = fits(&scope.assets, &paid)
-            && fits(&scope.networks, &intent.network())
-            && fits(&scope.wallets, &intent.wallet)
-            && fits(&scope.wallet_tiers, &case.wallet_tier)
-            && fits(&scope.clients, &case.client)
-            && fits_some(&scope.classes, case.class)
-            && fits_some(&scope.destinations, self.label)
-            && fits(&scope.initiators, &case.maker);
+        let fits_all_sets =
+            scope.fits_wallet(intent.wallet, intent.network, case.wallet_tier, paid)
+                && fits(&scope.clients, &case.client)
+                && fits_some(&scope.classes, case.class)
+                && fits_some(&scope.destinations, self.label)
+                && fits(&scope.initiators, &case.maker);
         match scope.over {
             _ if !fits_all_sets => Ok(false),
             None => Ok(true),

@@ -13,7 +13,7 @@ impl Policy {
         let Some(source) = &self.prices else {
             return Err("the policy names no source of prices".to_owned());
         };
-        let recorded = case.priced.filter(|priced| priced.reference == source.reference);
+        let recorded = case.priced.filter(|priced| priced.currency == source.currency);
         let (minor_units, at) = match recorded {
             Some(priced) => (priced.minor_units, priced.at),
             None => self.price(asset, case.facts.prices, case.at)?,
@@ -22,7 +22,7 @@ impl Policy {
         let value = self
             .value(asset, case.intent.amount, minor_units)
             .ok_or_else(|| format!("the value of {} {asset} passes 2^128", case.intent.amount))?;
-        Ok(Valuation { reference: source.reference.clone(), minor_units, at, value })
+        Ok(Valuation { currency: source.currency.clone(), minor_units, at, value })
     }
 
     /// Returns what an amount is worth at the newest price. `None` if there is no price, or if it is too old.
@@ -33,10 +33,10 @@ impl Policy {
         prices: &Prices,
         now: Timestamp,
     ) -> Option<Valuation> {
-        let reference = self.prices.as_ref()?.reference.clone();
+        let currency = self.prices.as_ref()?.currency.clone();
         let (minor_units, at) = self.price(asset, prices, now).ok()?;
         let value = self.value(asset, amount, minor_units)?;
-        Some(Valuation { reference, minor_units, at, value })
+        Some(Valuation { currency, minor_units, at, value })
     }
 
     /// Returns the newest price, if it isn't too old.
@@ -49,15 +49,15 @@ impl Policy {
         let Some(source) = &self.prices else {
             return Err("the policy names no source of prices".to_owned());
         };
-        let newest = prices.of(asset).filter(|quote| quote.reference == source.reference);
+        let newest = prices.of(asset).filter(|quote| quote.currency == source.currency);
         let Some(quote) = newest else {
-            return Err(format!("there is no price of {asset} in {}", source.reference));
+            return Err(format!("there is no price of {asset} in {}", source.currency));
         };
         check_age(asset, quote.at, now, source.max_age_s)?;
         Ok((quote.minor_units, quote.at))
     }
 
-    /// Returns the value of `amount` base units in minor units of the reference, rounded up. `None`
+    /// Returns the value of `amount` base units in minor units of the currency, rounded up. `None`
     /// if it exceeds 2^128, and for unknown tokens.
     pub(in crate::policy) fn value(
         &self,

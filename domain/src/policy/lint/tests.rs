@@ -2,16 +2,16 @@
 
 use crate::{
     Amount,
-    policy::{world::*, *},
+    policy::{tests::world::*, *},
 };
 use std::collections::BTreeSet;
 
 /// A policy without findings: one network, limited in every way.
 fn clean(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
     let steps = vec![Step { up_to: Amount::new(100), require: vec![ask(2, "desk")], delay_s: 0 }];
     let mut policy = policy([
-        rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, most }),
+        rule("g-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("h-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps }),
     ]);
     // Only LTC may be paid, so a limit for fees on Ethereum would never apply.
@@ -59,7 +59,7 @@ fn a_rule_that_can_never_fire_is_found() {
         (elsewhere, Demand::Forbid),
         (only(ETH), Demand::Delay(Delay { seconds: 60 })),
         (only(LTC), ceiling(ETH, 1)),
-        (only(LTC), Demand::FeeCap(FeeCap { asset: ETH, most: Amount::new(1) })),
+        (only(LTC), Demand::FeeCap(FeeCap { asset: ETH, max: Amount::new(1) })),
     ] {
         let policy = clean([scoped("x-never", scope, demand)]);
         finds(&policy, "x-never", FindingKind::CanNeverFire);
@@ -126,8 +126,8 @@ fn a_permit_without_a_limit_is_a_hole() {
 #[test]
 fn a_limit_for_each_wallet_also_limits_each_transfer() {
     let without_tiers = |per| {
-        let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
-        let mut policy = clean([rule("x-day", Velocity { window_s: DAY, per, most })]);
+        let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
+        let mut policy = clean([rule("x-day", Velocity { window_s: DAY, per, max })]);
         policy.rules.retain(|other| other.id != label("g-day") && other.id != label("h-tiers"));
         policy
     };

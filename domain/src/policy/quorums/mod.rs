@@ -84,25 +84,25 @@ impl Quorums {
     /// Checks that each group has 2 to 10 people, and that different people can reach all quorums
     /// together.
     pub fn check(&self) -> Result<(), Refusal> {
-        let refuse = |reason: String| Err(Refusal::new(Rule::PolicyInvalid, reason));
         for part in &self.0 {
             let needed = usize::from(part.approvals);
             let people = part.group.len();
             if needed == 0 || !GROUP_SIZE.contains(&people) || needed > people {
-                return refuse(format!(
+                return Rule::PolicyInvalid.refuse(format!(
                     "a part of a quorum is 2 to 10 people, of whom 1 or more must approve; this \
                      one asks {needed} of {people}"
                 ));
             }
         }
         if self.approvals() < MIN_APPROVALS {
-            return refuse(format!(
+            return Rule::PolicyInvalid.refuse(format!(
                 "two people or more must approve; this asks {} of them",
                 self.approvals()
             ));
         }
         if !self.still_possible_without(&BTreeSet::new()) {
-            return refuse("the groups have too few people to meet it together".to_owned());
+            let reason = "the groups have too few people to meet it together";
+            return Rule::PolicyInvalid.refuse(reason);
         }
         Ok(())
     }

@@ -93,7 +93,7 @@ impl Policy {
 mod tests {
     use crate::{
         Rule, Timestamp,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
     };
 
     #[test]

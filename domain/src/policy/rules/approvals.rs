@@ -88,7 +88,7 @@ pub(in crate::policy) fn asks_more(new: &[Requirement], old: &[Requirement]) -> 
 
 #[cfg(test)]
 mod tests {
-    use crate::policy::{world::*, *};
+    use crate::policy::{tests::world::*, *};
 
     /// One officer, or a stolen server, can lower a client's class.
     #[test]

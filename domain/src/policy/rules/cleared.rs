@@ -158,12 +158,8 @@ impl Policy {
     /// Returns how many observers must see what else happens to an asset in a wallet. Every rule for the wallet and the
     /// asset counts, whatever it says about amounts.
     pub fn observers_of_wallet(&self, wallet: WalletId, holding: &Holding, asset: Asset) -> u8 {
-        self.most_observers(holding.network, |scope| {
-            fits(&scope.assets, &asset.without_item())
-                && fits(&scope.networks, &holding.network)
-                && fits(&scope.wallets, &wallet)
-                && fits(&scope.wallet_tiers, &holding.tier)
-        })
+        let Holding { network, tier, .. } = *holding;
+        self.most_observers(network, |scope| scope.fits_wallet(wallet, network, tier, asset))
     }
 
     fn most_observers(&self, network: Network, applies: impl Fn(&Scope) -> bool) -> u8 {
@@ -190,10 +186,7 @@ impl Policy {
         is_over
             && scope.destinations.is_empty()
             && scope.initiators.is_empty()
-            && fits(&scope.assets, &paid)
-            && fits(&scope.networks, network)
-            && fits(&scope.wallets, &seen.wallet)
-            && fits(&scope.wallet_tiers, wallet_tier)
+            && scope.fits_wallet(seen.wallet, *network, *wallet_tier, paid)
             && fits(&scope.clients, client)
             && fits_some(&scope.classes, *class)
     }
@@ -205,7 +198,7 @@ mod tests {
         WalletId,
         clearance::Check,
         deposit::{BlockRef, DepositSeen, Origin},
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
         wallet::Tier,
     };
 

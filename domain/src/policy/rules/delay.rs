@@ -46,7 +46,7 @@ impl RuleParameters for Delay {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::{MAX_WAIT_S, world::*};
+    use crate::policy::{MAX_WAIT_S, tests::world::*};
 
     fn with_delay(seconds: u64) -> Policy {
         policy([rule("x-delay", Delay { seconds })])

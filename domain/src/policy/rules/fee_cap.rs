@@ -7,30 +7,30 @@ use super::prelude::*;
 pub struct FeeCap {
     /// The network's native asset.
     pub asset: Asset,
-    pub most: Amount,
+    pub max: Amount,
 }
 
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct FeeCapText {
-    most: String,
+    max: String,
 }
 
 impl RuleKind for FeeCap {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
-        let Self { asset, most } = self;
+        let Self { asset, max } = self;
         let intent = transfer.case.intent;
         if intent.network().native_asset() != *asset {
             return None;
         }
         let cap = intent.fee_cap;
-        let reason = format!("fee cap {cap} of {asset}, the rule allows {most}");
-        Some(RuleAnswer::new(cap <= *most, reason).with_input("fee-cap", &cap))
+        let reason = format!("fee cap {cap} of {asset}, the rule allows {max}");
+        Some(RuleAnswer::new(cap <= *max, reason).with_input("fee-cap", &cap))
     }
 
     fn text(&self, tokens: &Tokens) -> String {
-        let Self { asset, most } = *self;
-        format!("may offer its network at most {} of {asset}", tokens.quantity(most, asset))
+        let Self { asset, max } = *self;
+        format!("may offer its network at most {} of {asset}", tokens.quantity(max, asset))
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -49,17 +49,17 @@ impl RuleParameters for FeeCap {
     type InFile = FeeCapText;
 
     fn read(text: FeeCapText, policy: &Policy) -> Result<Self, QuantityError> {
-        let (asset, most) = read_asset_amount(&text.most, policy)?;
-        Ok(Self { asset, most })
+        let (asset, max) = read_asset_amount(&text.max, policy)?;
+        Ok(Self { asset, max })
     }
 
     fn write(&self, policy: &Policy) -> FeeCapText {
-        let most = VelocityLimit::Amount { asset: self.asset, units: self.most };
-        FeeCapText { most: most.write(policy) }
+        let max = VelocityLimit::Amount { asset: self.asset, units: self.max };
+        FeeCapText { max: max.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
-        old.is_some_and(|old| self.asset == old.asset && self.most <= old.most)
+        old.is_some_and(|old| self.asset == old.asset && self.max <= old.max)
     }
 }
 
@@ -67,7 +67,7 @@ impl RuleParameters for FeeCap {
 mod tests {
     use crate::{
         Amount, Network, Rule,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
         statement::policy_facts,
     };
 
@@ -77,13 +77,13 @@ mod tests {
             let asset = network.native_asset();
             let units = Amount::new(10);
             let steps = vec![Step { up_to: units, require: Vec::new(), delay_s: 0 }];
-            let most = VelocityLimit::Amount { asset, units };
+            let max = VelocityLimit::Amount { asset, units };
             let over = Scope { over: Some(Threshold::Amount { asset, units }), ..Scope::default() };
             policy_facts(&policy([
                 fee_cap("fee", asset, 10),
                 rule("ceiling", ceiling(asset, 10)),
                 rule("tiers", Tiers { measure: Measure::AssetAmount(asset), steps }),
-                rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, most }),
+                rule("velocity", Velocity { window_s: DAY, per: LimitPer::Wallet, max }),
                 scoped("threshold", over, Demand::Forbid),
             ]))
         };

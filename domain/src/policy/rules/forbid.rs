@@ -18,7 +18,7 @@ impl RuleKind for Forbid {
 mod tests {
     use crate::{
         Rule,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
     };
 
     #[test]

@@ -1,7 +1,7 @@
 //! Limits when transfers may be requested, in UTC.
 
 use super::prelude::*;
-use crate::Timestamp;
+use crate::{TextError, Timestamp, text::named_enum};
 use std::fmt;
 
 const DAY_S: u64 = 86_400;
@@ -18,16 +18,16 @@ pub struct Hours {
     pub to_minute: u16,
 }
 
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Day {
-    Monday,
-    Tuesday,
-    Wednesday,
-    Thursday,
-    Friday,
-    Saturday,
-    Sunday,
+named_enum! {
+    pub enum Day {
+        Monday = "monday",
+        Tuesday = "tuesday",
+        Wednesday = "wednesday",
+        Thursday = "thursday",
+        Friday = "friday",
+        Saturday = "saturday",
+        Sunday = "sunday",
+    }
 }
 
 #[derive(Serialize, Deserialize)]
@@ -130,7 +130,11 @@ impl Hours {
 }
 
 fn names<'a>(days: impl IntoIterator<Item = &'a Day>) -> String {
-    days.into_iter().map(|day| format!("{day:?}")).collect::<Vec<_>>().join(", ")
+    let capitalised = |day: &Day| {
+        let (first, rest) = day.name().split_at(1);
+        first.to_ascii_uppercase() + rest
+    };
+    days.into_iter().map(capitalised).collect::<Vec<_>>().join(", ")
 }
 
 fn minutes_of_week() -> impl Iterator<Item = (Day, u16)> {
@@ -148,16 +152,6 @@ fn day_and_minute(at: Timestamp) -> (Day, u16) {
 }
 
 impl Day {
-    pub const ALL: [Self; 7] = [
-        Self::Monday,
-        Self::Tuesday,
-        Self::Wednesday,
-        Self::Thursday,
-        Self::Friday,
-        Self::Saturday,
-        Self::Sunday,
-    ];
-
     /// Returns the day before, which is also the sixth after.
     fn before(self) -> Self {
         let mut days = Self::ALL.into_iter().cycle().skip_while(|day| *day != self);
@@ -170,14 +164,10 @@ impl Day {
 #[serde(try_from = "String", into = "String")]
 struct MinuteOfDay(u16);
 
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-#[error("`{0}` isn't a time of day: write one like 08:30 (UTC)")]
-struct MinuteError(String);
-
 impl TryFrom<String> for MinuteOfDay {
-    type Error = MinuteError;
+    type Error = TextError;
 
-    fn try_from(text: String) -> Result<Self, MinuteError> {
+    fn try_from(text: String) -> Result<Self, TextError> {
         let read = |part: &str| {
             let has_two_digits = part.len() == 2 && part.bytes().all(|b| b.is_ascii_digit());
             part.parse::<u16>().ok().filter(|_| has_two_digits)
@@ -188,7 +178,9 @@ impl TryFrom<String> for MinuteOfDay {
             let sum = hour.checked_mul(60)?.checked_add(minute)?;
             (minute < 60 && sum <= MINUTES_PER_DAY).then_some(sum)
         });
-        minute.map(Self).ok_or(MinuteError(text))
+        minute.map(Self).ok_or_else(|| {
+            TextError(format!("`{text}` isn't a time of day: write one like 08:30 (UTC)"))
+        })
     }
 }
 
@@ -207,7 +199,7 @@ impl fmt::Display for MinuteOfDay {
 #[cfg(test)]
 mod tests {
     use super::MinuteOfDay;
-    use crate::policy::{world::*, *};
+    use crate::policy::{tests::world::*, *};
 
     #[test]
     fn hours_include_their_first_minute_but_not_their_last() {

@@ -18,7 +18,7 @@ impl RuleKind for MakerNotChecker {
 mod tests {
     use crate::{
         PersonId, Rule,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
     };
 
     #[test]

@@ -81,7 +81,7 @@ impl Policy {
 mod tests {
     use crate::{
         WalletId,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
         wallet::Tier,
     };
 

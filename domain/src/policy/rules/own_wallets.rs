@@ -22,7 +22,7 @@ impl RuleKind for OwnWallets {
 mod tests {
     use crate::{
         WalletId,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
     };
 
     #[test]

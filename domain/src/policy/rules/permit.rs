@@ -90,7 +90,7 @@ fn holes(policy: &Policy, rule: &PolicyRule) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::policy::{world::*, *};
+    use crate::policy::{tests::world::*, *};
 
     #[test]
     fn permit_must_apply_to_everything_that_passes() {

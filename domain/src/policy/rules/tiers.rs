@@ -22,7 +22,7 @@ pub struct Tiers {
 pub enum Measure {
     /// Base units. The rule doesn't apply to other assets.
     AssetAmount(Asset),
-    /// Minor units of the reference, such as cents.
+    /// Minor units of the currency, such as cents.
     ReferenceValue,
 }
 
@@ -64,7 +64,7 @@ impl RuleKind for Tiers {
             }
             Measure::AssetAmount(_) => return None,
             Measure::ReferenceValue => match &transfer.priced {
-                Ok(priced) => (priced.value, format!("minor units of {}", priced.reference)),
+                Ok(priced) => (priced.value, format!("minor units of {}", priced.currency)),
                 Err(reason) => return Some(RuleAnswer::refuse(reason.clone())),
             },
         };
@@ -189,7 +189,7 @@ impl Tiers {
 mod tests {
     use crate::{
         Rule, Timestamp,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
     };
 
     fn step(up_to: u128, approvals: u8, group: &str, delay_s: u64) -> Step {

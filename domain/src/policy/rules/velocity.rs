@@ -26,7 +26,7 @@ pub struct Velocity {
     /// Whose transfers are added up.
     pub per: LimitPer,
     /// The limit for all of them, including this transfer.
-    pub most: VelocityLimit,
+    pub max: VelocityLimit,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub enum LimitPer {
 pub enum VelocityLimit {
     /// Base units. The rule doesn't apply to other assets.
     Amount { asset: Asset, units: Amount },
-    /// Minor units of the reference, such as cents, over all assets of the rule's scope.
+    /// Minor units of the currency, such as cents, over all assets of the rule's scope.
     Value { minor_units: Amount },
     /// A number of transfers, over all assets of the rule's scope.
     Count { transfers: u32 },
@@ -55,7 +55,7 @@ pub enum VelocityLimit {
 pub(super) struct VelocityText {
     window: Span,
     per: LimitPer,
-    most: String,
+    max: String,
 }
 
 impl RuleKind for Velocity {
@@ -63,7 +63,7 @@ impl RuleKind for Velocity {
     /// together select the transfers that are limited. So a limit never counts less than a reader
     /// would think.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleAnswer> {
-        let Self { window_s, per, most } = *self;
+        let Self { window_s, per, max } = *self;
         let case = transfer.case;
         let intent = case.intent;
         let group = match per {
@@ -88,31 +88,28 @@ impl RuleKind for Velocity {
             .within(&group, case.at, window_s, intent.transfer)
             .chain(counted_late)
             .filter(|(asset, _)| scope.counts(*asset));
-        let (before, with_this, limit, unit) = match most {
+        let (before, own, limit, unit) = match max {
             VelocityLimit::Amount { asset, .. } if asset != intent.asset.without_item() => {
                 return None;
             }
             VelocityLimit::Amount { asset, units } => {
-                let before = total(sums, most);
-                (before, add(before, intent.amount), units, format!("base units of {asset}"))
+                (total(sums, max), intent.amount, units, format!("base units of {asset}"))
             }
             VelocityLimit::Count { transfers } => {
-                let before = total(sums, most);
                 let limit = Amount::new(u128::from(transfers));
-                (before, add(before, Amount::new(1)), limit, "transfers".to_owned())
+                (total(sums, max), Amount::new(1), limit, "transfers".to_owned())
             }
             VelocityLimit::Value { minor_units } => {
                 let values = transfer.priced.as_ref().map_err(Clone::clone);
-                let values = values.and_then(|own| Ok((own, worth(transfer, sums)?)));
-                match values {
+                match values.and_then(|own| Ok((own, worth(transfer, sums)?))) {
                     Err(reason) => return Some(RuleAnswer::refuse(reason)),
                     Ok((own, before)) => {
-                        let unit = format!("minor units of {}", own.reference);
-                        (before, add(before, own.value), minor_units, unit)
+                        (before, own.value, minor_units, format!("minor units of {}", own.currency))
                     }
                 }
             }
         };
+        let with_this = before.saturating_add(own);
         let reason = format!(
             "{with_this} {unit} within {window_s} s, this one counted; the rule allows {limit}"
         );
@@ -129,14 +126,14 @@ impl RuleKind for Velocity {
             LimitPer::All => "institution",
         };
         let window = duration(self.window_s);
-        format!("within {window}, per {per}, at most {}", self.most.text(tokens))
+        format!("within {window}, per {per}, at most {}", self.max.text(tokens))
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
         if !(MIN_WINDOW_S..=MAX_WINDOW_S).contains(&self.window_s) {
             return check::invalid("window_s must be between 3600 (an hour) and 2678400 (31 days)");
         }
-        let limit = match self.most {
+        let limit = match self.max {
             VelocityLimit::Amount { units, .. } => units.units(),
             VelocityLimit::Value { minor_units } => {
                 policy.require_price_source()?;
@@ -151,7 +148,7 @@ impl RuleKind for Velocity {
     }
 
     fn only_asset(&self) -> Option<Asset> {
-        match self.most {
+        match self.max {
             VelocityLimit::Amount { asset, .. } => Some(asset),
             VelocityLimit::Value { .. } | VelocityLimit::Count { .. } => None,
         }
@@ -162,18 +159,18 @@ impl RuleParameters for Velocity {
     type InFile = VelocityText;
 
     fn read(text: VelocityText, policy: &Policy) -> Result<Self, QuantityError> {
-        let most = VelocityLimit::read(&text.most, policy)?;
-        Ok(Self { window_s: text.window.0, per: text.per, most })
+        let max = VelocityLimit::read(&text.max, policy)?;
+        Ok(Self { window_s: text.window.0, per: text.per, max })
     }
 
     fn write(&self, policy: &Policy) -> VelocityText {
-        VelocityText { window: Span(self.window_s), per: self.per, most: self.most.write(policy) }
+        VelocityText { window: Span(self.window_s), per: self.per, max: self.max.write(policy) }
     }
 
     fn tightens(&self, old: Option<&Self>) -> bool {
         use VelocityLimit::{Amount, Count, Value};
         let Some(old) = old else { return true };
-        let is_at_most = match (self.most, old.most) {
+        let is_at_most = match (self.max, old.max) {
             (Amount { asset, units }, Amount { asset: old_asset, units: old }) => {
                 asset == old_asset && units <= old
             }
@@ -205,32 +202,28 @@ fn worth(
 ) -> Result<Amount, String> {
     let mut worth = Amount::ZERO;
     for (asset, tally) in sums {
-        worth = add(worth, tally.value());
-        if tally.unpriced().is_zero() {
+        worth = worth.saturating_add(tally.value);
+        if tally.unpriced.is_zero() {
             continue;
         }
         let case = transfer.case;
         let (minor_units, _) = transfer.policy.price(asset, case.facts.prices, case.at)?;
-        let present_value = transfer.policy.value(asset, tally.unpriced(), minor_units);
-        worth = add(worth, present_value.unwrap_or(Amount::new(u128::MAX)));
+        let present_value = transfer.policy.value(asset, tally.unpriced, minor_units);
+        worth = worth.saturating_add(present_value.unwrap_or(Amount::MAX));
     }
     Ok(worth)
 }
 
-/// Adds up what counts towards a limit. A limit of values counts only transfers that had a price.
-fn total(sums: impl Iterator<Item = (Asset, Tally)>, most: VelocityLimit) -> Amount {
-    let counted = |(counted_asset, tally): (Asset, Tally)| match most {
+/// Adds up what counts towards a limit. A sum that saturates exceeds every limit, because `check` refuses one as high.
+/// A limit of values counts only transfers that had a price.
+fn total(sums: impl Iterator<Item = (Asset, Tally)>, max: VelocityLimit) -> Amount {
+    let counted = |(counted_asset, tally): (Asset, Tally)| match max {
         VelocityLimit::Amount { asset, .. } if asset != counted_asset => Amount::ZERO,
-        VelocityLimit::Amount { .. } => tally.amount(),
-        VelocityLimit::Count { .. } => Amount::new(u128::from(tally.transfers())),
-        VelocityLimit::Value { .. } => tally.value(),
+        VelocityLimit::Amount { .. } => tally.amount,
+        VelocityLimit::Count { .. } => Amount::new(u128::from(tally.transfers)),
+        VelocityLimit::Value { .. } => tally.value,
     };
-    sums.map(counted).fold(Amount::ZERO, add)
-}
-
-/// Adds, up to 2^128 - 1. Such a sum exceeds every limit, because `check` refuses a limit that is as high.
-fn add(a: Amount, b: Amount) -> Amount {
-    Amount::new(a.units().saturating_add(b.units()))
+    sums.map(counted).fold(Amount::ZERO, Amount::saturating_add)
 }
 
 impl Scope {
@@ -275,9 +268,9 @@ impl Scope {
 pub struct LimitUsed {
     pub rule: Label,
     pub window_s: u64,
-    pub most: VelocityLimit,
+    pub max: VelocityLimit,
     pub counted_for: CountedFor,
-    /// In the unit of `most`.
+    /// In the unit of `max`.
     pub used: Amount,
     /// Whether `used` lacks transfers whose value isn't known.
     pub is_incomplete: bool,
@@ -293,7 +286,7 @@ impl Policy {
                 // Limits for each payee, client or initiator, or of a number, allow any sum.
                 let Demand::Velocity(velocity) = demand else { return false };
                 matches!(velocity.per, LimitPer::Wallet | LimitPer::All)
-                    && !matches!(velocity.most, VelocityLimit::Count { .. })
+                    && !matches!(velocity.max, VelocityLimit::Count { .. })
                     && velocity.only_asset().is_none_or(|limited| limited == asset)
                     && scope.covers(&asset_scope)
             })
@@ -313,7 +306,7 @@ impl Policy {
         let (wallets, clients) = wallets_and_clients;
         let mut limits = Vec::new();
         for PolicyRule { id, scope, demand } in &self.rules {
-            let Demand::Velocity(Velocity { window_s, per, most }) = *demand else { continue };
+            let Demand::Velocity(Velocity { window_s, per, max }) = *demand else { continue };
             let is_limited = |group: &&CountedFor| {
                 group.per() == per && scope.concerns(group, self, wallets, clients)
             };
@@ -321,14 +314,14 @@ impl Policy {
                 // No transfer has this id, so all are counted.
                 let sums = usage.within(group, at, window_s, TransferId(Uuid::nil()));
                 let sums: Vec<_> = sums.filter(|(asset, _)| scope.counts(*asset)).collect();
-                let is_unpriced = sums.iter().any(|(_, tally)| !tally.unpriced().is_zero());
+                let is_unpriced = sums.iter().any(|(_, tally)| !tally.unpriced.is_zero());
                 limits.push(LimitUsed {
                     rule: id.clone(),
                     window_s,
-                    most,
+                    max,
                     counted_for: group.clone(),
-                    used: total(sums.into_iter(), most),
-                    is_incomplete: is_unpriced && matches!(most, VelocityLimit::Value { .. }),
+                    used: total(sums.into_iter(), max),
+                    is_incomplete: is_unpriced && matches!(max, VelocityLimit::Value { .. }),
                 });
             }
         }
@@ -340,13 +333,13 @@ impl Policy {
 mod tests {
     use crate::{
         PersonId, WalletId,
-        policy::{world::*, *},
+        policy::{tests::world::*, *},
         usage::{CountedFor, Requested},
     };
 
     /// The limit is `rules[4]`, after the four rules that every policy of `world` has.
-    fn velocity(window_s: u64, per: LimitPer, most: VelocityLimit) -> Policy {
-        policy([rule("x-velocity", Velocity { window_s, per, most })])
+    fn velocity(window_s: u64, per: LimitPer, max: VelocityLimit) -> Policy {
+        policy([rule("x-velocity", Velocity { window_s, per, max })])
     }
 
     fn units(units: u128) -> VelocityLimit {
@@ -409,10 +402,10 @@ mod tests {
         let mut world = World::new();
         world.before(20, at(0), 1, None);
         world.usage.count(Requested { asset: ETH, ..world.earlier_request(21, at(0), 1, None) });
-        let most = |transfers| VelocityLimit::Count { transfers };
-        world.passes(&velocity(DAY, LimitPer::All, most(3)));
-        world.is_refused(&velocity(DAY, LimitPer::All, most(2)), "x-velocity");
-        let mut only = velocity(DAY, LimitPer::All, most(2));
+        let max = |transfers| VelocityLimit::Count { transfers };
+        world.passes(&velocity(DAY, LimitPer::All, max(3)));
+        world.is_refused(&velocity(DAY, LimitPer::All, max(2)), "x-velocity");
+        let mut only = velocity(DAY, LimitPer::All, max(2));
         only.rules[4].scope.assets = BTreeSet::from([LTC]);
         world.passes(&only);
         only.rules[4].scope.wallets = BTreeSet::from([world.intent.wallet]);
@@ -424,18 +417,18 @@ mod tests {
         let mut world = World::new();
         world.intent.amount = Amount::new(100_000_000);
         world.before(20, at(0), 100_000_000, Some(500));
-        let most = |cents| VelocityLimit::Value { minor_units: Amount::new(cents) };
-        world.is_refused(&velocity(DAY, LimitPer::All, most(1_000)), "x-velocity");
+        let max = |cents| VelocityLimit::Value { minor_units: Amount::new(cents) };
+        world.is_refused(&velocity(DAY, LimitPer::All, max(1_000)), "x-velocity");
         world.quote(LTC, 90, world.at);
-        world.passes(&velocity(DAY, LimitPer::All, most(590)));
-        world.is_refused(&velocity(DAY, LimitPer::All, most(589)), "x-velocity");
+        world.passes(&velocity(DAY, LimitPer::All, max(590)));
+        world.is_refused(&velocity(DAY, LimitPer::All, max(589)), "x-velocity");
         // Without a price then, the present price counts.
         world.before(21, at(0), 50_000_000, None);
-        world.passes(&velocity(DAY, LimitPer::All, most(635)));
-        world.is_refused(&velocity(DAY, LimitPer::All, most(634)), "x-velocity");
+        world.passes(&velocity(DAY, LimitPer::All, max(635)));
+        world.is_refused(&velocity(DAY, LimitPer::All, max(634)), "x-velocity");
         // There is no price of the other asset even now.
         world.usage.count(Requested { asset: ETH, ..world.earlier_request(22, at(0), 1, None) });
-        world.is_refused(&velocity(DAY, LimitPer::All, most(1_000_000)), "x-velocity");
+        world.is_refused(&velocity(DAY, LimitPer::All, max(1_000_000)), "x-velocity");
     }
 
     #[test]

@@ -2,13 +2,13 @@
 
 use super::prelude::*;
 
-/// How much of an asset a wallet holds, in base units. What is above `most` goes to a colder wallet
+/// How much of an asset a wallet holds, in base units. What is above `max` goes to a colder wallet
 /// without approval.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct WalletCeiling {
     pub asset: Asset,
-    pub most: Amount,
+    pub max: Amount,
     /// What stays when the rest goes to the colder wallet, and up to where that one refills it.
     pub keep: Amount,
     /// Below this, the server asks the colder wallet's quorum for a refill. 0 for never.
@@ -19,7 +19,7 @@ pub struct WalletCeiling {
 #[derive(Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct CeilingText {
-    most: String,
+    max: String,
     keep: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     low: Option<String>,
@@ -28,7 +28,7 @@ pub(super) struct CeilingText {
 
 impl RuleKind for WalletCeiling {
     fn evaluate(&self, transfer: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
-        let Self { asset, most, .. } = self;
+        let Self { asset, max, .. } = self;
         let intent = transfer.case.intent;
         // A rule for all wallets doesn't limit the colder one, which has what the others can't hold.
         if intent.asset.without_item() != *asset || intent.wallet == self.colder {
@@ -37,8 +37,8 @@ impl RuleKind for WalletCeiling {
         let amount = intent.amount;
         let wallet = intent.wallet;
         let reason =
-            format!("{amount} of {asset}; the wallet {wallet} may hold, and therefore pay, {most}");
-        Some(RuleAnswer::new(amount <= *most, reason).with_input("amount", &amount))
+            format!("{amount} of {asset}; the wallet {wallet} may hold, and therefore pay, {max}");
+        Some(RuleAnswer::new(amount <= *max, reason).with_input("amount", &amount))
     }
 
     fn text(&self, tokens: &Tokens) -> String {
@@ -51,7 +51,7 @@ impl RuleKind for WalletCeiling {
         format!(
             "its wallet holds at most {} of {}; above that, all but {} goes to wallet {}, and \
              nobody approves it{refill}",
-            quantity(self.most),
+            quantity(self.max),
             self.asset,
             quantity(self.keep),
             self.colder
@@ -59,11 +59,11 @@ impl RuleKind for WalletCeiling {
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {
-        if self.most.is_zero() {
-            return check::invalid("most must be at least 1: to allow nothing, use `forbid`");
+        if self.max.is_zero() {
+            return check::invalid("max must be at least 1: to allow nothing, use `forbid`");
         }
-        if self.keep > self.most || self.low >= self.keep {
-            return check::invalid("low must be less than keep, and keep at most `most`");
+        if self.keep > self.max || self.low >= self.keep {
+            return check::invalid("low must be less than keep, and keep at most `max`");
         }
         if scope.wallets.contains(&self.colder) {
             return check::invalid("a wallet can't be its own colder wallet");
@@ -97,20 +97,20 @@ impl RuleParameters for WalletCeiling {
     type InFile = CeilingText;
 
     fn read(text: CeilingText, policy: &Policy) -> Result<Self, QuantityError> {
-        let (asset, most) = read_asset_amount(&text.most, policy)?;
+        let (asset, max) = read_asset_amount(&text.max, policy)?;
         let in_same_asset = |text: &str| match read_asset_amount(text, policy)? {
             (other_asset, amount) if other_asset == asset => Ok(amount),
-            _ => Err(QuantityError::wanted(text, "an amount of the same asset as `most`")),
+            _ => Err(QuantityError::wanted(text, "an amount of the same asset as `max`")),
         };
         let low = text.low.as_deref().map(in_same_asset).transpose()?.unwrap_or_default();
         let keep = in_same_asset(&text.keep)?;
-        Ok(Self { asset, most, keep, low, colder: text.colder })
+        Ok(Self { asset, max, keep, low, colder: text.colder })
     }
 
     fn write(&self, policy: &Policy) -> CeilingText {
         let text = |units| VelocityLimit::Amount { asset: self.asset, units }.write(policy);
         CeilingText {
-            most: text(self.most),
+            max: text(self.max),
             keep: text(self.keep),
             low: (!self.low.is_zero()).then(|| text(self.low)),
             colder: self.colder,
@@ -119,7 +119,7 @@ impl RuleParameters for WalletCeiling {
 
     /// A new ceiling also lets the server send funds to the colder wallet without approval.
     fn tightens(&self, old: Option<&Self>) -> bool {
-        old.is_some_and(|old| self.most <= old.most && *self == Self { most: self.most, ..*old })
+        old.is_some_and(|old| self.max <= old.max && *self == Self { max: self.max, ..*old })
     }
 }
 
@@ -135,19 +135,22 @@ impl Policy {
         let (network, tier) = network_and_tier;
         let ceilings = self.rules.iter().filter_map(|rule| {
             let Demand::WalletCeiling(ceiling) = &rule.demand else { return None };
-            rule.scope.covers_wallet(wallet, network, tier, asset).then_some(ceiling)
+            let scope = &rule.scope;
+            let applies =
+                scope.is_about_wallets() && scope.fits_wallet(wallet, network, tier, asset);
+            applies.then_some(ceiling)
         });
         // A rule for all wallets covers the colder one too, which can't send funds to itself.
         let here = ceilings
             .filter(|ceiling| ceiling.asset == asset.without_item() && ceiling.colder != wallet);
-        here.min_by_key(|ceiling| ceiling.most)
+        here.min_by_key(|ceiling| ceiling.max)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::policy::world::*;
+    use crate::policy::tests::world::*;
 
     #[test]
     fn wallet_ceiling_limits_one_payment() {
@@ -160,8 +163,8 @@ mod tests {
     fn a_ceiling_for_all_wallets_does_not_limit_the_colder_one() {
         let world = World::new();
         let colder = world.intent.wallet;
-        let [most, keep, low] = [99, 50, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, most, keep, low, colder };
+        let [max, keep, low] = [99, 50, 0].map(Amount::new);
+        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder };
         world.passes(&policy([rule("x-ceiling", ceiling)]));
     }
 }

@@ -13,7 +13,7 @@ use std::collections::BTreeSet;
 mod tests;
 
 pub(super) fn looser<T>(reason: impl Into<String>) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::PolicyInvalid, reason))
+    Rule::PolicyInvalid.refuse(reason)
 }
 
 impl Policy {
@@ -52,7 +52,7 @@ impl Policy {
             let was = old.tokens.0.get(*asset);
             // What a sweep leaves behind can be paid out of a wallet that was given up, so one officer can't change how
             // much that is.
-            was.is_none_or(|was| (was.closed && !now.closed) || now.least_sweep != was.least_sweep)
+            was.is_none_or(|was| (was.closed && !now.closed) || now.min_sweep != was.min_sweep)
         };
         if let Some((asset, _)) = self.tokens.0.iter().find(is_looser) {
             return looser(format!("{asset} is new, open again, or swept in other amounts"));
@@ -91,7 +91,7 @@ impl Policy {
         }
         let is_earlier =
             |network: &Network| self.settled_after(*network) < old.settled_after(*network);
-        if Network::ALL.iter().any(is_earlier) {
+        if self.settled_after.keys().chain(old.settled_after.keys()).any(is_earlier) {
             return looser("transactions of a network are settled after fewer blocks");
         }
         let costs_more = |(network, max_fee): (&Network, &Amount)| {
@@ -119,7 +119,7 @@ impl Policy {
             (None, None) => Ok(()),
             (Some(new), Some(old))
                 if new.key == old.key
-                    && new.reference == old.reference
+                    && new.currency == old.currency
                     && new.max_age_s <= old.max_age_s =>
             {
                 Ok(())
@@ -167,12 +167,12 @@ impl Policy {
             match (node(self), node(old)) {
                 (None, None) => false,
                 (Some(now), Some(was)) => {
-                    now.fills != was.fills || !now.peers.is_subset(&was.peers)
+                    now.funding != was.funding || !now.peers.is_subset(&was.peers)
                 }
                 (Some(_), None) | (None, Some(_)) => true,
             }
         };
-        if Network::ALL.iter().any(is_other_node) {
+        if self.upkeep.keys().chain(old.upkeep.keys()).any(is_other_node) {
             return looser("our own node has another address or new peers, or isn't named");
         }
         Ok(())

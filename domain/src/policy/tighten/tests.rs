@@ -2,7 +2,7 @@
 
 use crate::{
     Amount, WalletId,
-    policy::{random::*, world::*, *},
+    policy::{tests::random::*, tests::world::*, *},
 };
 use proptest::prelude::*;
 use std::collections::BTreeSet;
@@ -14,10 +14,10 @@ fn old() -> Policy {
         require: vec![ask(m, "board")],
         delay_s,
     });
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(500) };
     let mut policy = policy([
         rule("h-hours", Hours { days, from_minute: 0, to_minute: 600 }),
-        rule("i-day", Velocity { window_s: DAY, per: LimitPer::All, most }),
+        rule("i-day", Velocity { window_s: DAY, per: LimitPer::All, max }),
         rule("j-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps: steps.into() }),
         rule("k-cool", Allowlist { cooling_off_s: 60 }),
         rule("l-cleared", cleared(3_600)),
@@ -35,9 +35,9 @@ fn put(policy: &mut Policy, id: &str, new: impl Into<Demand>) {
     rule.demand = new.into();
 }
 
-fn most(policy: &mut Policy, units: u128, window_s: u64) {
-    let most = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
-    put(policy, "i-day", Velocity { window_s, per: LimitPer::All, most });
+fn max(policy: &mut Policy, units: u128, window_s: u64) {
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
+    put(policy, "i-day", Velocity { window_s, per: LimitPer::All, max });
 }
 
 fn hours(policy: &mut Policy, days: &[Day], from_minute: u16, to_minute: u16) {
@@ -74,9 +74,9 @@ fn a_policy_with_any_stricter_part_is_tighter() {
         |p| p.rules.push(fee_cap("z-fee", LTC, 5)),
         |p| p.rules.retain(|rule| rule.id != label("a-permit")),
         |p| put(p, "b-desk", Approvals { require: vec![ask(3, "desk"), ask(1, "board")] }),
-        |p| put(p, "c-fee", FeeCap { asset: LTC, most: Amount::new(9) }),
-        |p| most(p, 499, DAY),
-        |p| most(p, 500, 2 * DAY),
+        |p| put(p, "c-fee", FeeCap { asset: LTC, max: Amount::new(9) }),
+        |p| max(p, 499, DAY),
+        |p| max(p, 500, 2 * DAY),
         |p| hours(p, &[Day::Monday], 60, 120),
         |p| first_step(p, |steps| drop(steps.pop())),
         |p| first_step(p, |steps| steps[0].up_to = Amount::new(50)),
@@ -117,10 +117,10 @@ fn a_policy_with_any_looser_part_is_not_tighter() {
         |p| p.rules[0].scope.assets = BTreeSet::from([LTC]),
         |p| put(p, "b-desk", Approvals { require: vec![ask(1, "desk"), ask(3, "board")] }),
         |p| put(p, "b-desk", Approvals { require: vec![ask(4, "board")] }),
-        |p| put(p, "c-fee", FeeCap { asset: LTC, most: Amount::new(11) }),
-        |p| put(p, "c-fee", FeeCap { asset: ETH, most: Amount::new(1) }),
-        |p| most(p, 501, DAY),
-        |p| most(p, 500, DAY - 1),
+        |p| put(p, "c-fee", FeeCap { asset: LTC, max: Amount::new(11) }),
+        |p| put(p, "c-fee", FeeCap { asset: ETH, max: Amount::new(1) }),
+        |p| max(p, 501, DAY),
+        |p| max(p, 500, DAY - 1),
         |p| hours(p, &[Day::Monday], 599, 601),
         |p| first_step(p, |steps| steps[1].up_to = Amount::new(201)),
         |p| first_step(p, |steps| steps[0].up_to = Amount::new(101)),
@@ -177,13 +177,13 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
 
 /// With other amounts, a wallet that was given up could pay more.
 #[test]
-fn the_least_sweep_of_a_token_changes_by_a_quorum() {
+fn the_min_sweep_of_a_token_changes_by_a_quorum() {
     let mut old = policy([]);
     let token = admit(&mut old, "usdc", "0xab");
     for (least, closed, is_tighter) in [(1, true, true), (2, false, false)] {
         let mut new = old.clone();
         let changed = new.tokens.0.get_mut(&token).expect("admitted");
-        changed.least_sweep = Amount::new(least);
+        changed.min_sweep = Amount::new(least);
         changed.closed = closed;
         assert_eq!(new.tightens(&old).is_ok(), is_tighter, "{least}");
     }
@@ -202,9 +202,9 @@ fn a_rule_above_a_value_cannot_be_removed() {
 
 #[test]
 fn a_ceiling_keeps_the_wallet_for_the_rest() {
-    let ceiling = |most, n| {
-        let [most, keep, low] = [most, 50, 0].map(Amount::new);
-        let ceiling = WalletCeiling { asset: LTC, most, keep, low, colder: WalletId(id(n)) };
+    let ceiling = |max, n| {
+        let [max, keep, low] = [max, 50, 0].map(Amount::new);
+        let ceiling = WalletCeiling { asset: LTC, max, keep, low, colder: WalletId(id(n)) };
         policy([rule("z-most", ceiling)])
     };
     assert_eq!(ceiling(99, 40).tightens(&ceiling(100, 40)), Ok(()));
@@ -248,12 +248,12 @@ fn changed() -> impl Strategy<Value = (Policy, Policy)> {
 fn shrink(demand: &mut Demand) {
     let less = |amount: &mut Amount| *amount = Amount::new(amount.units().saturating_sub(20));
     match demand {
-        Demand::Velocity(Velocity { most: VelocityLimit::Amount { units, .. }, .. }) => less(units),
-        Demand::Velocity(Velocity { most: VelocityLimit::Value { minor_units }, .. }) => {
+        Demand::Velocity(Velocity { max: VelocityLimit::Amount { units, .. }, .. }) => less(units),
+        Demand::Velocity(Velocity { max: VelocityLimit::Value { minor_units }, .. }) => {
             less(minor_units);
         }
-        Demand::FeeCap(FeeCap { most, .. }) | Demand::WalletCeiling(WalletCeiling { most, .. }) => {
-            less(most);
+        Demand::FeeCap(FeeCap { max, .. }) | Demand::WalletCeiling(WalletCeiling { max, .. }) => {
+            less(max);
         }
         Demand::Approvals(Approvals { require }) => {
             for requirement in require {
@@ -266,7 +266,7 @@ fn shrink(demand: &mut Demand) {
             }
         }
         Demand::Delay(Delay { seconds }) => *seconds += 1,
-        Demand::Velocity(Velocity { most: VelocityLimit::Count { transfers }, .. }) => {
+        Demand::Velocity(Velocity { max: VelocityLimit::Count { transfers }, .. }) => {
             *transfers = transfers.saturating_sub(1);
         }
         Demand::Allowlist(Allowlist { cooling_off_s }) => *cooling_off_s += 1,

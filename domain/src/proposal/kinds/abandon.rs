@@ -3,19 +3,15 @@
 //! once.
 
 use super::{
-    ApprovedProposal, Question,
+    prelude::*,
     transfer::{payment_under_way, quorums_under_way},
 };
 use crate::{
-    Aggregate as _, FundsModel, Refusal, Rule, State, Stream, TransferId,
-    decision::{Events, custody, find_request, holds, payment, stuck},
-    policy::Quorums,
-    statement::{Names, quantity},
+    FundsModel, TransferId,
+    decision::{holds, payment, stuck},
     transfer::{self, AbandonmentApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -36,7 +32,7 @@ pub struct ForeignTransaction {
     pub transaction: String,
     /// The UTXOs that it has spent and that are reserved for the transfer. Empty on networks with
     /// accounts, where it has used the transfer's account nonce.
-    pub coins: Vec<OutPoint>,
+    pub utxos: Vec<OutPoint>,
     /// The lowest account nonce that is left, if others have used further ones. Later transfers
     /// begin there.
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -48,20 +44,17 @@ impl Question for Abandon {
         quorums_under_way(state, self.transfer, governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let id = self.transfer;
         if let Some(foreign) = &self.excluded_by {
             return exclude(state, id, foreign);
         }
         // From now on signers sign only its cancellation. The quorum can be asked again, because signers refuse
         // expired approvals. Before signers have heard of the payment, it is stopped instead, which costs nothing.
-        let transfer = payment::find(state, id)?;
         let approve = AbandonmentApproved { proposal: approved.id };
-        let events = transfer.decide(transfer::Command::ApproveAbandonment(approve))?;
-        let mut decision = Events::default().with(Stream::Transfer(id), events);
-        let earlier = stuck::cancellation_proposal(transfer);
-        payment::burn(state, earlier, "it was approved again", &mut decision)?;
-        Ok(decision)
+        let events = state.ask_transfer(id, transfer::Command::ApproveAbandonment(approve))?;
+        let earlier = stuck::cancellation_proposal(state.transfer(id));
+        Ok(events.and(payment::void(state, earlier, "it was approved again")?))
     }
 
     /// Signers demand this approval for the cancellation.
@@ -80,33 +73,30 @@ impl Question for Abandon {
 
 /// Closes a transfer, because a quorum has seen that others spent what it needs. None of its
 /// transactions can confirm any more, so its funds are free again.
-fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Result<Events, Refusal> {
-    let (transfer, request) = find_request(state, id)?;
+fn exclude(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Decided {
+    let request = state.request(id)?;
+    let transfer = state.transfer(id);
     foreign.check(transfer)?;
     let reason =
         format!("transaction {}, which others made, has spent what it needs", foreign.transaction);
     let exclude = transfer::Command::Exclude { reason: reason.clone() };
-    let mut decision = Events::default().with(Stream::Transfer(id), transfer.decide(exclude)?);
-    holds::void(state, &request.intent, &mut decision)?;
+    let ended = state.ask_transfer(id, exclude)?.and(holds::void(state, &request.intent)?);
     let wallet = request.intent.wallet;
-    let lose = wallet::Command::Lose { transfer: id, coins: foreign.coins.clone() };
-    decision.add(Stream::Wallet(wallet), custody::wallet(state, wallet)?.decide(lose)?);
+    let lose = wallet::Command::Lose { transfer: id, coins: foreign.utxos.clone() };
+    let mut events = ended.and(state.ask_wallet(wallet, lose)?);
     if let Some(next) = foreign.next_nonce {
-        let skip =
-            wallet::Command::SkipNonces(AccountNoncesSkipped { from: request.sender(), next });
-        decision.add(Stream::Wallet(wallet), custody::wallet(state, wallet)?.decide(skip)?);
+        let skipped = AccountNoncesSkipped { from: request.sender(), next };
+        events = events.and(state.ask_wallet(wallet, wallet::Command::SkipNonces(skipped))?);
     }
-    payment::burn_all(state, transfer, &reason, &mut decision)?;
-    Ok(decision)
+    Ok(events.and(payment::burn_all(state, transfer, &reason)?))
 }
 
 impl ForeignTransaction {
     /// Refuses a transaction that can't have made the transfer impossible.
     fn check(&self, transfer: &Transfer) -> Result<(), Refusal> {
-        let refuse = |reason: &str| Err(Refusal::new(Rule::TransferState, reason));
         match transfer.request().map(|request| request.intent.network().funds()) {
             Some(FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled) => {
-                return refuse(
+                return Rule::TransferState.refuse(
                     "on this network a payment can still take effect, whatever others do: abandon it without \
                      their transaction",
                 );
@@ -115,12 +105,12 @@ impl ForeignTransaction {
         }
         let is_hex_digit = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
         if self.transaction.len() != 64 || !self.transaction.bytes().all(is_hex_digit) {
-            return refuse("a transaction's id has 64 lower-case hex digits");
+            return Rule::TransferState.refuse("a transaction's id has 64 lower-case hex digits");
         }
         let mut signed =
             transfer.attempts().into_iter().flat_map(|attempts| attempts.complete.values());
         if signed.any(|attempt| attempt.signed.transaction == self.transaction) {
-            return refuse("this transaction is one of the transfer's own");
+            return Rule::TransferState.refuse("this transaction is one of the transfer's own");
         }
         Ok(())
     }
@@ -132,7 +122,7 @@ fn cancellation(state: &State, id: TransferId) -> String {
          Goes back:    what it would have spent, less that transaction's fee, to its wallet\n",
     );
     let charter = state.charter.in_force().ok();
-    let request = state.transfers.get(&id).and_then(Transfer::request);
+    let request = state.transfer(id).request();
     if let Some((charter, request)) = charter.zip(request) {
         let approved = request.intent.fee_cap;
         let native = request.intent.network().native_asset();
@@ -150,14 +140,13 @@ fn cancellation(state: &State, id: TransferId) -> String {
 /// Describes how others have made a payment impossible. Asks approvers to check everything with
 /// their own node, because the server could lie. If the payment still confirms, it can happen twice.
 fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> String {
-    let request = state.transfers.get(&id).and_then(Transfer::request);
-    let wallet = request.and_then(|request| state.wallets.get(&request.intent.wallet));
-    let funds = wallet.and_then(|wallet| wallet.holding().ok()).map(|holding| &holding.funds);
-    let balance = funds.and_then(|funds| funds.balance().ok());
+    let request = state.transfer(id).request();
+    let holding = request.and_then(|request| state.holding(request.intent.wallet).ok());
+    let balance = holding.and_then(|holding| holding.funds.balance().ok());
     let reserved = balance.and_then(|balance| balance.reserved.get(&id));
     let spent = match reserved.and_then(|reserved| reserved.account_nonce) {
         Some(nonce) => format!("account nonce {nonce}"),
-        None => foreign.coins.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
+        None => foreign.utxos.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
     };
     let next_nonce = foreign.next_nonce.map_or_else(String::new, |next| {
         format!("Next nonce:   {next}, because others have used all below it\n")

@@ -1,14 +1,11 @@
 //! Accepts a file of a sanctions list that is older than the last one, or lacks many of its entries.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Digest, Refusal, State, Stream,
-    decision::Events,
+    Digest,
     lists::{Accepted, Command},
     policy::Label,
-    statement::Names,
 };
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -19,10 +16,10 @@ pub struct AcceptList {
 }
 
 impl Question for AcceptList {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let Self { list, sha256 } = self.clone();
         let accept = Command::Accept(Accepted { list, sha256, proposal: approved.id });
-        Ok(Events::default().with(Stream::Lists, state.lists.decide(accept)?))
+        ask(Stream::Lists, &state.lists, accept)
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> String {

@@ -1,17 +1,12 @@
 //! Admits another institution, with which the compliance server then exchanges travel-rule messages.
 
-use super::{ApprovedProposal, Question};
-use crate::{
-    Aggregate as _, Refusal, State, Stream,
-    counterparties::{Admitted, Command, Counterparty},
-    decision::Events,
-    statement::Names,
-};
+use super::prelude::*;
+use crate::counterparties::{Admitted, Counterparty};
 
 impl Question for Counterparty {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
-        let admit = Command(Admitted { counterparty: self.clone(), proposal: approved.id });
-        Ok(Events::default().with(Stream::Counterparties, state.counterparties.decide(admit)?))
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
+        let admit = Admitted { counterparty: self.clone(), proposal: approved.id };
+        ask(Stream::Counterparties, &state.counterparties, admit)
     }
 
     fn text(&self, _: &State, _: Names<'_>) -> String {

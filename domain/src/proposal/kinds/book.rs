@@ -1,18 +1,15 @@
 //! Bookings: trades, fees, interest and payments between clients. They change what clients are owed, but nothing on any
 //! chain. The policy says who approves them, and programs can be among those.
 
-use super::{ApprovedProposal, Question, transfer::order_lines};
+use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Aggregate as _, Amount, Date, Refusal, Rule, State, Stream, Sums,
+    AccountId, Amount, Date, Sums,
     account::{Cause, Claim, Command},
     cancellation,
-    decision::{Events, custody, own_node},
-    labels::Labelled,
-    policy::{Label, Quorums},
-    statement::{Names, quantity},
+    decision::own_node,
+    policy::Label,
 };
-use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt::Write as _};
+use std::collections::BTreeMap;
 
 /// Takes amounts from some accounts, and gives them to others. For each asset, both sides have the same sum.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -27,7 +24,7 @@ pub struct Booking {
 }
 
 fn invalid<T>(reason: String) -> Result<T, Refusal> {
-    Err(Refusal::new(Rule::BookingInvalid, reason))
+    Rule::BookingInvalid.refuse(reason)
 }
 
 /// Says which of a booking's many accounts a refusal is about.
@@ -35,15 +32,11 @@ fn about(account: AccountId) -> impl Fn(Refusal) -> Refusal {
     move |Refusal { rule, reason }| Refusal::new(rule, format!("account {account}: {reason}"))
 }
 
-fn claim(state: &State, account: AccountId) -> Result<&Claim, Refusal> {
-    custody::account(state, account)?.claim()
-}
-
 /// Adds up one side of a booking by asset.
 fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<Sums, Refusal> {
     let mut sums = Sums::new();
     for (&account, &amount) in side {
-        let claim = claim(state, account).map_err(about(account))?;
+        let claim = state.claim(account).map_err(about(account))?;
         let sum = sums.entry(claim.asset).or_default();
         let Some(new_sum) = sum.checked_add(amount) else {
             return invalid(format!("the sum of {} is more than 2^128 base units", claim.asset));
@@ -93,41 +86,27 @@ impl Booking {
 /// Refuses an amount of zero, and an account whose money isn't its client's.
 fn check_part(claim: &Claim, amount: Amount) -> Result<(), Refusal> {
     if amount.is_zero() {
-        return Err(Refusal::new(Rule::AmountInvalid, "its amount is zero: leave it out"));
+        return Rule::AmountInvalid.refuse("its amount is zero: leave it out");
     }
     let Some(only_to) = &claim.only_to else { return Ok(()) };
-    let reason = format!("its money is withheld, and can only go to {only_to}");
-    Err(Refusal::new(Rule::AccountRestricted, reason))
+    Rule::AccountRestricted.refuse(format!("its money is withheld, and can only go to {only_to}"))
 }
 
 /// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account
 /// that gets it could pay it out.
-fn take(
-    state: &State,
-    account: AccountId,
-    amount: Amount,
-    cause: Cause,
-) -> Result<Events, Refusal> {
-    let claim = claim(state, account)?;
+fn take(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
+    let claim = state.claim(account)?;
     check_part(claim, amount)?;
     state.freezes.check_client(claim.client)?;
-    let events =
-        custody::account(state, account)?.decide(Command::BookFrom { account, cause, amount })?;
+    let events = state.ask_account(account, Command::BookFrom { account, cause, amount })?;
     cancellation::check_booking(state, account, amount)?;
     own_node::check_booking(state, account, amount)?;
-    Ok(Events::default().with(Stream::Account(account), events))
+    Ok(events)
 }
 
-fn give(
-    state: &State,
-    account: AccountId,
-    amount: Amount,
-    cause: Cause,
-) -> Result<Events, Refusal> {
-    check_part(claim(state, account)?, amount)?;
-    let events =
-        custody::account(state, account)?.decide(Command::BookTo { account, cause, amount })?;
-    Ok(Events::default().with(Stream::Account(account), events))
+fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
+    check_part(state.claim(account)?, amount)?;
+    state.ask_account(account, Command::BookTo { account, cause, amount })
 }
 
 /// Returns who must approve a booking by the policy in force.
@@ -144,19 +123,18 @@ impl Question for Booking {
         booking_quorums(state)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         // An officer may have ended all bookings since this one was proposed.
         booking_quorums(state)?;
         self.check_sides(state)?;
         let cause = Cause::Booking { proposal: approved.id, reference: self.reference.clone() };
-        let mut decision = Events::default();
-        for (&account, &amount) in &self.from {
-            decision.join(take(state, account, amount, cause.clone()).map_err(about(account))?);
-        }
-        for (&account, &amount) in &self.to {
-            decision.join(give(state, account, amount, cause.clone()).map_err(about(account))?);
-        }
-        Ok(decision)
+        let taken = self.from.iter().map(|(&account, &amount)| {
+            take(state, account, amount, cause.clone()).map_err(about(account))
+        });
+        let given = self.to.iter().map(|(&account, &amount)| {
+            give(state, account, amount, cause.clone()).map_err(about(account))
+        });
+        taken.chain(given).collect()
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
@@ -176,7 +154,7 @@ impl Question for Booking {
         }
         for (title, side) in [("From:", &self.from), ("To:", &self.to)] {
             for (&account, &amount) in side {
-                let Ok(claim) = claim(state, account) else { continue };
+                let Ok(claim) = state.claim(account) else { continue };
                 let _ = writeln!(text, "{title:<14}{}", quantity(state, amount, claim.asset));
                 let _ = writeln!(text, "  Account:    {}", names.id(Labelled::Account(account)));
                 let _ =

@@ -1,45 +1,29 @@
 //! Changes who holds a key's shares, or renews them.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Refusal, State, Stream,
-    decision::{Events, custody},
     key::{ActiveKey, ChangeCommand, Command, KeyChange},
-    labels::Labelled,
-    statement::Names,
     transfer,
 };
-use std::fmt::Write as _;
-
-fn decide(state: &State, change: &KeyChange, command: ChangeCommand) -> Result<Events, Refusal> {
-    let events = custody::key(state, change.key)?.decide(Command::Change(command))?;
-    Ok(Events::default().with(Stream::Key(change.key), events))
-}
 
 impl Question for KeyChange {
     /// Begins the change. If one of its signers was quarantined since it was proposed, this still succeeds, and the
     /// first round fails.
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
-        decide(state, self, ChangeCommand::Approve)
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+        state.ask_key(self.key, Command::Change(ChangeCommand::Approve))
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(
-        &self,
-        state: &State,
-        _: transfer::Command,
-        reason: &str,
-    ) -> Result<Events, Refusal> {
-        decide(state, self, ChangeCommand::Fail { reason: reason.to_owned() })
+    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> Decided {
+        state.ask_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
         let mut text = format!("CHANGE SHARES of key {}, whose public key stays\n", self.key);
-        let active = state.keys.get(&self.key).and_then(|key| key.existing().ok());
-        if let Some(active) = active {
+        if let Ok(active) = state.key(self.key).existing() {
             // Writing to a String doesn't fail.
             let _ = write!(
                 text,

@@ -1,14 +1,11 @@
 //! Answers a check of compliance by hand, because its result is doubtful or its service is down.
 
-use super::{ApprovedProposal, Question, transfer::payment_under_way, withhold::deposit_facts};
+use super::{prelude::*, transfer::payment_under_way, withhold::deposit_facts};
 use crate::{
-    Digest, Refusal, State,
+    Digest,
     clearance::{About, Check},
-    decision::{Events, clearance},
-    policy::Quorums,
-    statement::Names,
+    decision::clearance,
 };
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,7 +26,7 @@ impl Question for ProposedClearance {
         clearance::check_proposed(state, &self.about, &self.check)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         clearance::approve(state, approved.id, self)
     }
 

@@ -1,21 +1,16 @@
 //! Lets compliance officers stand in for observers that don't answer. They look at the chain themselves.
 
 use super::{
-    ApprovedProposal, Question, credit_difference::surplus_facts, transfer::payment_under_way,
+    credit_difference::surplus_facts, prelude::*, transfer::payment_under_way,
     withhold::deposit_facts,
 };
 use crate::{
-    DepositId, Digest, Refusal, Rule, State, TransferId,
+    DepositId, Digest, TransferId,
     clearance::About,
-    decision::{Events, clearance, fact_content, observers},
-    deposit::Deposit,
+    decision::{clearance, fact_content, observers},
     observation::{ChainFact, ObservedBy},
-    policy::Quorums,
-    statement::{Names, escaped, quantity},
     transfer::{Confirmed, ReturnPurpose, Transfer},
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -34,11 +29,11 @@ impl Question for ConfirmOnChain {
         clearance::quorums(state, &About::Transfer(transfer), governance)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         observers::check_open_to_officers(state, self.fact)?;
         if fact_content(state, self.fact) != Some(self.content) {
             let reason = "the log says something else about it now: propose it again";
-            return Err(Refusal::new(Rule::ObservationInvalid, reason));
+            return Rule::ObservationInvalid.refuse(reason);
         }
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }
@@ -68,7 +63,7 @@ impl Question for ConfirmOnChain {
 }
 
 fn block_and_senders(state: &State, id: DepositId) -> String {
-    let Some(seen) = state.deposits.get(&id).and_then(Deposit::seen) else { return String::new() };
+    let Some(seen) = state.deposit(id).seen() else { return String::new() };
     let mut text = format!("Block:        {} {}\n", seen.block.height, escaped(&seen.block.hash));
     for sender in seen.senders.iter().flatten() {
         let ours =
@@ -95,7 +90,7 @@ fn confirmed_payment(state: &State, id: TransferId) -> String {
 
 /// Lists the signed transactions. The server may hide others, so approvers must look at the destination too.
 fn transactions(state: &State, id: TransferId) -> String {
-    let attempts = state.transfers.get(&id).and_then(Transfer::attempts);
+    let attempts = state.transfer(id).attempts();
     let mut text = String::new();
     for attempt in attempts.into_iter().flat_map(|attempts| attempts.complete.values()) {
         let is_cancellation = attempt.returns == Some(ReturnPurpose::Cancellation);

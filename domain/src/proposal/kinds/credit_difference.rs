@@ -1,16 +1,13 @@
 //! Credits a client with what a wallet has on its chain and the log lacks. The address that has it says which client.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Amount, DifferenceId, Refusal, Rule, State, Stream,
-    decision::{Events, credited_account, custody, observers},
+    Amount, DifferenceId,
+    decision::{credited_account, custody, observers},
     deposit::{DepositSeen, Origin},
-    labels::Labelled,
     observation::ChainFact,
     reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
-    statement::{Names, quantity},
 };
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -21,7 +18,7 @@ pub struct CreditDifference {
 }
 
 impl Question for CreditDifference {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let Self { difference, amount } = *self;
         let unknown_owner = || {
             let reason = "it can't be credited, because no single address says whose it is";
@@ -34,12 +31,12 @@ impl Question for CreditDifference {
         };
         let wallet = *wallet;
         let asset = *asset;
-        let derived = custody::wallet(state, wallet)?.holding()?.addresses.get(address);
+        let derived = state.holding(wallet)?.addresses.get(address);
         let owner = derived.and_then(|derived| derived.account).ok_or_else(unknown_owner)?;
         let account = credited_account(state, owner, asset)?;
         if !state.accounts.contains_key(&account) {
             let reason = format!("open the client's account in {asset} first");
-            return Err(Refusal::new(Rule::AccountState, reason));
+            return Rule::AccountState.refuse(reason);
         }
         observers::check(state, ChainFact::Difference(difference))?;
         let seen = DepositSeen {
@@ -54,10 +51,9 @@ impl Question for CreditDifference {
             senders: None,
         };
         let credited = DifferenceCredited { difference, proposal: approved.id, amount };
-        let closed = state.reconciliation.decide(reconciliation::Command::Credit(credited))?;
-        let mut decision = Events::default().with(Stream::Reconciliation, closed);
-        custody::credit_at_once(state, &seen, &mut decision)?;
-        Ok(decision)
+        let credit = reconciliation::Command::Credit(credited);
+        let closed = ask(Stream::Reconciliation, &state.reconciliation, credit)?;
+        Ok(closed.and(custody::credit_at_once(state, &seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
@@ -77,16 +73,16 @@ fn difference_facts(
     amount: Amount,
 ) -> Option<String> {
     let difference = state.reconciliation.get(id)?;
-    let DifferenceKind::Balance { wallet, asset, ledger, chain, address, block } = &difference.what
+    let DifferenceKind::Balance { wallet, asset, ledger, chain, address, block } = &difference.kind
     else {
         return None;
     };
-    let holding = state.wallets.get(wallet)?.holding().ok()?;
+    let holding = state.holding(*wallet).ok()?;
     let asset = *asset;
     let address = address.as_ref()?;
     let owner = holding.addresses.get(address)?.account?;
     let account = credited_account(state, owner, asset).ok()?;
-    let client = state.accounts.get(&owner)?.claim().ok()?.client;
+    let client = state.claim(owner).ok()?.client;
     Some(format!(
         "CREDIT        {}\n\
          To account:   {}\n\
@@ -112,6 +108,6 @@ fn difference_facts(
 
 /// Describes the whole surplus of a difference, as a quorum could credit it.
 pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DifferenceId) -> Option<String> {
-    let Gap::More(surplus) = state.reconciliation.get(id)?.what.gap() else { return None };
+    let Gap::More(surplus) = state.reconciliation.get(id)?.kind.gap() else { return None };
     Some(format!("Then a quorum can\n{}", difference_facts(state, names, id, surplus)?))
 }

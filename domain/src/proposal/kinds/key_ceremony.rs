@@ -1,17 +1,10 @@
 //! Makes a key, which signers hold in shares, whole, or together with cosigners of a multisig key.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Refusal, State, Stream,
-    aggregate::existing_or_new,
-    decision::Events,
     key::{CeremonyPlan, Command, Cosigner, Custody},
-    labels::Labelled,
-    statement::{Names, escaped},
     transfer,
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct KeyCeremony {
@@ -22,30 +15,17 @@ pub struct KeyCeremony {
     pub cosigners: Vec<Cosigner>,
 }
 
-impl KeyCeremony {
-    fn decide(&self, state: &State, command: Command) -> Result<Events, Refusal> {
-        let id = self.plan.key;
-        let events = existing_or_new(&state.keys, &id).decide(command)?;
-        Ok(Events::default().with(Stream::Key(id), events))
-    }
-}
-
 impl Question for KeyCeremony {
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
-        self.decide(state, Command::Approve)
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+        state.ask_key(self.plan.key, Command::Approve)
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(
-        &self,
-        state: &State,
-        _: transfer::Command,
-        reason: &str,
-    ) -> Result<Events, Refusal> {
-        self.decide(state, Command::Fail { reason: reason.to_owned() })
+    fn call_off(&self, state: &State, _: transfer::Command, reason: &str) -> Decided {
+        state.ask_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> String {

@@ -46,7 +46,7 @@ use crate::{
     PersonId, ProposalId, Refusal, State,
     charter::{CharterInForce, PeopleChange, Role, SignerChange},
     counterparties::Counterparty,
-    decision::Events,
+    decision::{Decided, Events},
     key::KeyChange,
     policy::{Policy, Quorums},
     statement::Names,
@@ -54,6 +54,20 @@ use crate::{
     wallet::Rotation,
 };
 use serde::{Deserialize, Serialize};
+
+/// What most kinds need.
+mod prelude {
+    pub(super) use super::{ApprovedProposal, Question};
+    pub(super) use crate::{
+        Refusal, Rule, State, Stream,
+        decision::{Decided, Events, ask},
+        labels::Labelled,
+        policy::Quorums,
+        statement::{Names, escaped, quantity},
+    };
+    pub(super) use serde::{Deserialize, Serialize};
+    pub(super) use std::fmt::Write as _;
+}
 
 macro_rules! proposal_kinds {
     ($($name:literal = $variant:ident($question:ty), [$($role:ident),+] => $decides:ident;)*) => {
@@ -168,7 +182,7 @@ pub(crate) trait Question {
     }
 
     /// Returns what follows at once from a reached quorum.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal>;
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided;
 
     /// Whether more must happen after [`Self::carry_out`]. The proposal stays approved until then.
     fn stays_approved(&self) -> bool {
@@ -177,7 +191,7 @@ pub(crate) trait Question {
 
     /// Ends the transfer, the new key or the key change that a closed proposal was about. `end` is the command to a
     /// transfer.
-    fn call_off(&self, _state: &State, _end: Command, _reason: &str) -> Result<Events, Refusal> {
+    fn call_off(&self, _state: &State, _end: Command, _reason: &str) -> Decided {
         Ok(Events::default())
     }
 

@@ -1,34 +1,26 @@
-//! Changes people, machines, governance, witnesses, programs or the log's keys. Approvers read the present state and the new one.
+//! Changes people, machines, governance, witnesses, programs, the log's keys or its edition. Approvers read the present state and the new one.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Bytes, Digest, PersonId, Refusal, Rule, State, Stream,
+    Bytes, Digest, PersonId,
     charter::{CharterInForce, Command, Machine, PeopleChange, PeopleChanged, Role},
-    decision::Events,
     policy::Label,
-    statement::{
-        Names,
-        charter::{describe_key, describe_person, governance, witnesses},
-    },
+    statement::charter::{describe_key, describe_person, governance, witnesses},
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
 impl Question for PeopleChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         // The secret of a proof of reserves follows from the log's key, so each proof must have only one.
         if let (Self::ChangeLogKeys { .. }, Some(epoch)) = (self, state.reserves.open()) {
             let reason = format!(
                 "proof of reserves {} is open: seal or abort it before the log's keys change",
                 epoch.number
             );
-            return Err(Refusal::new(Rule::ReservesState, reason));
+            return Rule::ReservesState.refuse(reason);
         }
         let changed = PeopleChanged { proposal: approved.id, change: self.clone() };
-        let events = state.charter.decide(Command::ChangePeople(changed))?;
-        Ok(Events::default().with(Stream::Charter, events))
+        state.ask_charter(Command::ChangePeople(changed))
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> String {
@@ -91,6 +83,12 @@ fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> S
             text
         }
         PeopleChange::ChangePrograms { programs } => describe_programs(state, charter, programs),
+        PeopleChange::ChangeEdition { edition } => format!(
+            "CHANGE THE RULES OF THE LOG\ntoday:\n  edition {}\nfrom then on:\n  edition {edition}\n\
+             There is no way back. Every server, signer, observer and audit tool needs release {edition}.0 or newer,\n\
+             also signers without a network. The CHANGELOG of that release says which rules change.\n",
+            charter.edition
+        ),
         PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => format!(
             "CHANGE THE KEYS THAT SIGN THE LOG\ntoday:\n{}from then on:\n{}\
              The log gets a new name. Its outside witnesses and auditors need its new policy.\n",

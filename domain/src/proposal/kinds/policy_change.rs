@@ -1,13 +1,7 @@
 //! Puts a new policy in force, after a delay in which any officer can veto it.
 
-use super::{ApprovedProposal, Question};
-use crate::{
-    Refusal, State,
-    charter::CharterInForce,
-    decision::Events,
-    policy::Policy,
-    statement::{Names, policy},
-};
+use super::prelude::*;
+use crate::{charter::CharterInForce, policy::Policy, statement::policy};
 
 impl Question for Policy {
     fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
@@ -19,7 +13,7 @@ impl Question for Policy {
     }
 
     /// [`crate::Command::EnactPolicy`] puts it in force after its delay.
-    fn carry_out(&self, _: &State, _: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, _: &State, _: &ApprovedProposal<'_>) -> Decided {
         Ok(Events::default())
     }
 

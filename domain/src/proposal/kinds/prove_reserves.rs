@@ -1,19 +1,14 @@
 //! Opens a proof of reserves.
 
-use super::{ApprovedProposal, Question};
-use crate::{
-    Refusal, State,
-    decision::{Events, reserves},
-    statement::Names,
-};
-use serde::{Deserialize, Serialize};
+use super::prelude::*;
+use crate::decision::reserves;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ProveReserves {}
 
 impl Question for ProveReserves {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         reserves::open(state, Some(approved.id))
     }
 

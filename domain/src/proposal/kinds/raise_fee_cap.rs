@@ -1,19 +1,15 @@
 //! Lets a transfer under way cost more, because it doesn't confirm.
 
 use super::{
-    ApprovedProposal, Question,
+    prelude::*,
     transfer::{least_arrival, payment_under_way, quorums_under_way},
 };
 use crate::{
-    Aggregate as _, Amount, FundsModel, Intent, Refusal, State, Stream, TransferId,
-    decision::{Events, custody, find_request, holds, judge_again},
-    policy::Quorums,
-    statement::{Names, quantity},
-    transfer::{self, FeeCapRaised, Transfer},
-    wallet::{self, AccountNonceRaised},
+    Amount, Intent, TransferId,
+    decision::{holds, judge_again},
+    transfer::{self, FeeCapRaised},
+    wallet::{self, ReservationRaised},
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -37,39 +33,34 @@ impl Question for RaiseFeeCap {
 
     /// The fee cap must be higher than before, and the policy must allow it.
     fn check(&self, state: &State, if_approved: &ApprovedProposal<'_>) -> Result<(), Refusal> {
-        let (transfer, request) = find_request(state, self.transfer)?;
-        transfer.decide(self.command(if_approved))?;
+        let request = state.request(self.transfer)?;
+        state.ask_transfer(self.transfer, self.command(if_approved))?;
         let raised_intent = Intent { fee_cap: self.fee_cap, ..request.intent.clone() };
         judge_again(state, &raised_intent, request)?.allowed().map(drop)
     }
 
     /// Account and wallet reserve more, unless the fee comes out of the amount.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let id = self.transfer;
-        let (transfer, request) = find_request(state, id)?;
-        let intent = &request.intent;
+        let intent = &state.request(id)?.intent;
         let sums = Intent { fee_cap: self.fee_cap, ..intent.clone() }.set_aside()?;
-        let events = transfer.decide(self.command(approved))?;
-        let mut decision = Events::default().with(Stream::Transfer(id), events);
+        let events = state.ask_transfer(id, self.command(approved))?;
         if intent.includes_fee {
-            return Ok(decision);
+            return Ok(events);
         }
-        holds::raise(state, intent, &sums, &mut decision)?;
-        let wallet = custody::wallet(state, intent.wallet)?;
-        let holding = wallet.holding()?;
-        if holding.network.funds() != FundsModel::Outputs && holding.funds.is_reserved(id) {
-            let raised = AccountNonceRaised { transfer: id, sums };
-            let events = wallet.decide(wallet::Command::RaiseNonce(raised))?;
-            decision.add(Stream::Wallet(intent.wallet), events);
+        let events = events.and(holds::raise(state, intent, &sums)?);
+        let holding = state.holding(intent.wallet)?;
+        if holding.network.funds().has_utxos() || !holding.funds.is_reserved(id) {
+            return Ok(events);
         }
-        Ok(decision)
+        let raise = wallet::Command::RaiseNonce(ReservationRaised { transfer: id, sums });
+        Ok(events.and(state.ask_wallet(intent.wallet, raise)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
         let Self { transfer, fee_cap } = *self;
         let mut text = String::from("RAISE A FEE CAP of a payment under way\n");
-        let request = state.transfers.get(&transfer).and_then(Transfer::request);
-        if let Some(request) = request {
+        if let Some(request) = state.transfer(transfer).request() {
             let native = request.intent.network().native_asset();
             // Writing to a String doesn't fail.
             let _ = write!(

@@ -1,14 +1,7 @@
 //! Lets a quarantined key sign again.
 
-use super::{ApprovedProposal, Question};
-use crate::{
-    Aggregate as _, KeyId, Refusal, State, Stream,
-    decision::{Events, custody},
-    key::{self, Key},
-    labels::Labelled,
-    statement::Names,
-};
-use serde::{Deserialize, Serialize};
+use super::prelude::*;
+use crate::{KeyId, key};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -17,17 +10,13 @@ pub struct ReleaseKey {
 }
 
 impl Question for ReleaseKey {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let release = key::Command::Release { proposal: approved.id };
-        let events = custody::key(state, self.key)?.decide(release)?;
-        Ok(Events::default().with(Stream::Key(self.key), events))
+        state.ask_key(self.key, release)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
-        let wallet = match state.keys.get(&self.key) {
-            Some(Key::Active(active) | Key::Quarantined(active)) => active.wallet,
-            _ => None,
-        };
+        let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
         let signs_for = wallet.map_or_else(
             || "no wallet".to_owned(),
             |wallet| format!("wallet {}", names.id(Labelled::Wallet(wallet))),

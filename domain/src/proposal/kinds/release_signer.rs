@@ -1,16 +1,10 @@
 //! Lets others work with a quarantined signer again.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Refusal, SignerId, State, Stream,
-    aggregate::existing_or_new,
-    decision::Events,
-    labels::Labelled,
+    SignerId,
     signer::{Command, Released},
-    statement::{Names, escaped},
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -19,10 +13,9 @@ pub struct ReleaseSigner {
 }
 
 impl Question for ReleaseSigner {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let release = Command::Release(Released { proposal: approved.id });
-        let events = existing_or_new(&state.signers, &self.signer).decide(release)?;
-        Ok(Events::default().with(Stream::Signer(self.signer), events))
+        state.ask_signer(self.signer, release)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {

@@ -1,14 +1,7 @@
 //! Gives a wallet, a signer, a client or an account another label.
 
-use super::{ApprovedProposal, Question};
-use crate::{
-    Refusal, State,
-    decision::{Events, labels},
-    labels::{LabelChanged, Labelled},
-    policy::Label,
-    statement::Names,
-};
-use serde::{Deserialize, Serialize};
+use super::prelude::*;
+use crate::{decision::labels, labels::LabelChanged, policy::Label};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -18,7 +11,7 @@ pub struct Rename {
 }
 
 impl Question for Rename {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let Self { labelled, label } = self.clone();
         labels::record(state, LabelChanged { labelled, label, proposal: Some(approved.id) })
     }

@@ -1,14 +1,10 @@
 //! Gives a wallet up: its successor gets everything that is worth a sweep, and its key is retired.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Refusal, Rule, State, Stream, WalletId,
-    decision::{Events, custody},
-    labels::Labelled,
-    statement::{Names, quantity},
+    WalletId,
     wallet::{self, Holding, Rotation, RotationApproved},
 };
-use std::fmt::Write as _;
 
 impl Question for Rotation {
     /// Earlier sweeps count towards the total, so a second rotation must ask for more than they used up.
@@ -24,15 +20,14 @@ impl Question for Rotation {
              authorised to cost, and {fee_cap} for another one",
             budget.authorised()
         );
-        Err(Refusal::new(Rule::RotationInvalid, reason))
+        Rule::RotationInvalid.refuse(reason)
     }
 
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         check_wallets(state, self)?;
         let ApprovedProposal { id: proposal, maker, .. } = *approved;
         let rotate = wallet::Command::Rotate(RotationApproved { rotation: *self, proposal, maker });
-        let events = custody::wallet(state, self.wallet)?.decide(rotate)?;
-        Ok(Events::default().with(Stream::Wallet(self.wallet), events))
+        state.ask_wallet(self.wallet, rotate)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
@@ -42,8 +37,7 @@ impl Question for Rotation {
             describe_wallet(state, names, wallet, "From wallet:"),
             describe_wallet(state, names, successor, "To wallet:")
         );
-        let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
-        if let Some(holding) = holding {
+        if let Ok(holding) = state.holding(wallet) {
             let native = holding.network.native_asset();
             let _ = write!(
                 text,
@@ -53,7 +47,7 @@ impl Question for Rotation {
                 quantity(state, fee_total, native)
             );
         }
-        let client = state.accounts.get(&fees_from).and_then(|account| account.claim().ok());
+        let client = state.claim(fees_from).ok();
         let client = client.map_or_else(String::new, |claim| {
             format!(" of client {}", names.id(Labelled::Client(claim.client)))
         });
@@ -71,26 +65,25 @@ impl Question for Rotation {
 
 /// Checks that the account can pay the network's fees.
 fn check_fees(state: &State, rotation: &Rotation, holding: &Holding) -> Result<(), Refusal> {
-    let claim = custody::account(state, rotation.fees_from)?.claim()?;
+    let claim = state.claim(rotation.fees_from)?;
     if claim.asset != holding.network.native_asset() {
         let reason = format!("fees on {} are not paid in {}", holding.network, claim.asset);
-        return Err(Refusal::new(Rule::RotationInvalid, reason));
+        return Rule::RotationInvalid.refuse(reason);
     }
     if rotation.fee_cap.is_zero() {
-        let reason = "the fee cap is 0, but every network takes a fee";
-        return Err(Refusal::new(Rule::RotationInvalid, reason));
+        return Rule::RotationInvalid.refuse("the fee cap is 0, but every network takes a fee");
     }
     Ok(())
 }
 
 fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
-    let refuse = |reason: String| Err(Refusal::new(Rule::RotationInvalid, reason));
+    let refuse = |reason: String| Rule::RotationInvalid.refuse(reason);
     let Rotation { wallet, successor, .. } = *rotation;
     if wallet == successor {
         return refuse("a wallet can't be its own successor".to_owned());
     }
-    let old = custody::wallet(state, wallet)?.holding()?;
-    let new = custody::wallet(state, successor)?.holding()?;
+    let old = state.holding(wallet)?;
+    let new = state.holding(successor)?;
     if old.network.has_own_node() {
         let reason = "no sweep can move what our own node has: return it to a wallet on the chain";
         return refuse(reason.to_owned());
@@ -102,18 +95,18 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
         let next = further.rotation.successor;
         return refuse(format!("wallet {successor} was given up itself: take wallet {next}"));
     }
-    custody::key(state, new.key)?.active()?.check_proven()?;
+    state.key(new.key).active()?.check_proven()?;
     check_fees(state, rotation, old)
 }
 
 /// Describes a wallet, its key and the key's holders.
 fn describe_wallet(state: &State, names: Names<'_>, wallet: WalletId, title: &str) -> String {
     let mut text = format!("{title:<14}{}\n", names.id(Labelled::Wallet(wallet)));
-    let Some(holding) = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok()) else {
+    let Ok(holding) = state.holding(wallet) else {
         return text;
     };
     let _ = write!(text, "  on:         {}\n  key:        {}\n", holding.network, holding.key);
-    let Some(active) = state.keys.get(&holding.key).and_then(|key| key.existing().ok()) else {
+    let Ok(active) = state.key(holding.key).existing() else {
         return text;
     };
     let _ = writeln!(

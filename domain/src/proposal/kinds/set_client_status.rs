@@ -1,45 +1,40 @@
 //! Admits clients in a class of the policy, changes their class, or closes them.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, ClientId, Digest, Refusal, State, Stream,
-    clients::{Author, ClientStatus, ClientStatusSet, Command, MAX_CLIENTS},
-    decision::{Events, clients},
-    labels::Labelled,
-    statement::Names,
+    ClientId, Digest,
+    clients::{Author, ClientStatus, ClientStatusSet, MAX_CLIENTS},
+    decision::clients,
 };
-use serde::{Deserialize, Serialize};
-use std::{collections::BTreeSet, fmt::Write as _};
+use std::collections::BTreeSet;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SetClientStatus {
     pub clients: BTreeSet<ClientId>,
-    pub standing: ClientStatus,
+    pub status: ClientStatus,
     /// Commitment to the evidence, which the officers have read.
     pub record: Digest,
 }
 
 impl Question for SetClientStatus {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         if self.clients.is_empty() || self.clients.len() > MAX_CLIENTS {
             return clients::refuse(format!("name 1 to {MAX_CLIENTS} clients"));
         }
-        clients::check_class(state, &self.standing)?;
-        let mut decision = Events::default();
-        for client in self.clients.iter().copied() {
-            let standing = self.standing.clone();
-            let record = Some(self.record);
+        clients::check_class(state, &self.status)?;
+        let set = |&client| {
+            let status = self.status.clone();
             let author = Author::Officers { proposal: approved.id };
-            let set = Command(ClientStatusSet { client, standing, record, author });
-            decision.add(Stream::Clients, state.clients.decide(set)?);
-        }
-        Ok(decision)
+            let set = ClientStatusSet { client, status, record: Some(self.record), author };
+            ask(Stream::Clients, &state.clients, set)
+        };
+        self.clients.iter().map(set).collect()
     }
 
     fn text(&self, _: &State, names: Names<'_>) -> String {
         let count = self.clients.len();
-        let mut text = match &self.standing {
+        let mut text = match &self.status {
             ClientStatus::Active { class, review_by } => format!(
                 "ADMIT         {count} clients, whom the institution then pays out\n\
                  Class:        {class}\n\

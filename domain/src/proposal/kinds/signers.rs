@@ -1,28 +1,20 @@
 //! Enrols or retires a signer.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Refusal, Rule, State, Stream,
     charter::{Command, Enrolment, Link, SignerChange, SignersChanged},
-    decision::{Events, signers::enrol},
+    decision::signers::enrol,
     key::Key,
-    statement::{
-        Names,
-        charter::{cosignatures, describe_running},
-    },
+    statement::charter::{cosignatures, describe_running},
 };
-use std::fmt::Write as _;
 
 impl Question for SignerChange {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let changed = SignersChanged { proposal: approved.id, change: self.clone() };
-        let events = state.charter.decide(Command::ChangeSigners(changed))?;
+        let events = state.ask_charter(Command::ChangeSigners(changed))?;
         check_use(state, self)?;
-        let mut decision = Events::default().with(Stream::Charter, events);
-        if let Self::Enrol(enrolment) = self {
-            enrol(state, enrolment, Some(approved.id), &mut decision)?;
-        }
-        Ok(decision)
+        let Self::Enrol(enrolment) = self else { return Ok(events) };
+        Ok(events.and(enrol(state, enrolment, Some(approved.id))?))
     }
 
     fn text(&self, state: &State, _: Names<'_>) -> String {
@@ -54,10 +46,10 @@ impl Question for SignerChange {
 /// Refuses to enrol a signer twice, and to retire one that takes part in a key.
 fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     let id = change.signer();
-    let refuse = |reason: String| Err(Refusal::new(Rule::SignerState, reason));
     if matches!(change, SignerChange::Enrol(_)) {
         if state.signers.contains_key(&id) {
-            return refuse(format!("there is or was a signer {id}: enrol it with another id"));
+            let reason = format!("there is or was a signer {id}: enrol it with another id");
+            return Rule::SignerState.refuse(reason);
         }
         return Ok(());
     }
@@ -72,9 +64,8 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
         Key::Unknown | Key::Failed => false,
     };
     match state.keys.iter().find(takes_part) {
-        Some((key, _)) => {
-            refuse(format!("signer {id} takes part in key {key}: drop it there first"))
-        }
+        Some((key, _)) => Rule::SignerState
+            .refuse(format!("signer {id} takes part in key {key}: drop it there first")),
         None => Ok(()),
     }
 }

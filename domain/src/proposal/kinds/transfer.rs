@@ -1,20 +1,10 @@
 //! Payments, and what approvers read about one that is under way.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, Amount, Date, Intent, PaymentRequest, Refusal, Rule, State, Stream, Timestamp,
-    TransferId,
-    aggregate::existing_or_new,
-    charter::CharterInForce,
-    decision::{Events, holds},
-    labels::Labelled,
-    policy::{Label, Quorums},
-    proposal::Proposal,
-    statement::{Names, quantity},
-    transfer::{Command, Transfer},
+    Amount, Date, Intent, PaymentRequest, Timestamp, TransferId, charter::CharterInForce,
+    decision::holds, policy::Label, proposal::Proposal, transfer::Command,
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -51,22 +41,16 @@ impl Question for ProposedTransfer {
         self.delay_s
     }
 
-    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
-        let id = self.intent.transfer;
-        let events = existing_or_new(&state.transfers, &id).decide(Command::Approve)?;
-        Ok(Events::default().with(Stream::Transfer(id), events))
+    fn carry_out(&self, state: &State, _: &ApprovedProposal<'_>) -> Decided {
+        state.ask_transfer(self.intent.transfer, Command::Approve)
     }
 
     fn stays_approved(&self) -> bool {
         true
     }
 
-    fn call_off(&self, state: &State, end: Command, _: &str) -> Result<Events, Refusal> {
-        let id = self.intent.transfer;
-        let events = existing_or_new(&state.transfers, &id).decide(end)?;
-        let mut decision = Events::default().with(Stream::Transfer(id), events);
-        holds::void(state, &self.intent, &mut decision)?;
-        Ok(decision)
+    fn call_off(&self, state: &State, end: Command, _: &str) -> Decided {
+        Ok(state.ask_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
@@ -133,7 +117,7 @@ fn token_and_fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> (Str
     if intent.asset.is_native() {
         return (String::new(), String::new());
     }
-    let account = state.accounts.get(&intent.fees_from).and_then(|account| account.claim().ok());
+    let account = state.claim(intent.fees_from).ok();
     let client = account.map_or_else(String::new, |claim| {
         format!(" of client {}", names.id(Labelled::Client(claim.client)))
     });
@@ -143,7 +127,7 @@ fn token_and_fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> (Str
 
 /// Returns a line about the client, if it has a label. Its id alone says no more than the account's.
 fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> String {
-    let claim = state.accounts.get(&intent.account).and_then(|account| account.claim().ok());
+    let claim = state.claim(intent.account).ok();
     let client = claim.map(|claim| Labelled::Client(claim.client));
     let client = client.filter(|client| !names.label(*client).is_empty());
     client.map_or_else(String::new, |client| format!("Of client:    {}\n", names.id(client)))
@@ -187,8 +171,9 @@ fn unusual_facts(state: &State, intent: &Intent, unusual: &[Unusual]) -> String 
 
 /// Describes a payment that people have approved before.
 pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> String {
-    let request = state.transfers.get(&id).and_then(Transfer::request);
-    let Some(request) = request else { return format!("Transfer:     {id}\n") };
+    let Some(request) = state.transfer(id).request() else {
+        return format!("Transfer:     {id}\n");
+    };
     let intent = &request.intent;
     let (token, fees_from) = token_and_fee_payer(state, names, intent);
     format!(
@@ -210,7 +195,7 @@ pub(super) fn quorums_under_way(
     governance: Quorums,
 ) -> Result<Quorums, Refusal> {
     let unknown = || Refusal::new(Rule::TransferState, "there is no such transfer under way");
-    let request = state.transfers.get(&id).and_then(Transfer::request).ok_or_else(unknown)?;
+    let request = state.transfer(id).request().ok_or_else(unknown)?;
     let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
     let charter = state.charter.in_force()?;
     if let Some(answers) = proposal.and_then(Proposal::answers)

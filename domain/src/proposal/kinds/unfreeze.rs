@@ -1,15 +1,10 @@
 //! Lifts a freeze, which one officer alone has set.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    Aggregate as _, FreezeId, Refusal, State, Stream,
-    decision::Events,
+    FreezeId,
     freeze::{self, FreezeScope},
-    labels::Labelled,
-    statement::{Names, escaped},
 };
-use serde::{Deserialize, Serialize};
-use std::fmt::Write as _;
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -18,9 +13,9 @@ pub struct Unfreeze {
 }
 
 impl Question for Unfreeze {
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let lift = freeze::Command::Lift { freeze: self.freeze, proposal: approved.id };
-        Ok(Events::default().with(Stream::Freezes, state.freezes.decide(lift)?))
+        ask(Stream::Freezes, &state.freezes, lift)
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {

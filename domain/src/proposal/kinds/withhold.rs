@@ -1,19 +1,14 @@
 //! Keeps a deposit from its client. Its money goes to an account of its own, which can only pay back whoever sent it,
 //! or an authority. An ordinary transfer does that.
 
-use super::{ApprovedProposal, Question};
+use super::prelude::*;
 use crate::{
-    AccountId, Address, Aggregate as _, DepositId, Digest, Refusal, Rule, State, Stream,
-    account::{self, AccountEvent, Restricted},
-    aggregate::existing_or_new,
+    AccountId, Address, Aggregate as _, DepositId, Digest,
+    account::{self, Restricted},
     clearance::About,
-    decision::{Events, check_deposit_observed, clearance, custody},
+    decision::{check_deposit_observed, clearance, custody},
     deposit::{self, Deposit, WithheldOutcome},
-    labels::Labelled,
-    policy::Quorums,
-    statement::{Names, quantity},
 };
-use serde::{Deserialize, Serialize};
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -42,42 +37,35 @@ impl Question for Withhold {
         if is_withheld {
             return Ok(());
         }
-        let reason = "only a deposit that waits for compliance can be withheld";
-        Err(Refusal::new(Rule::DepositState, reason))
+        Rule::DepositState.refuse("only a deposit that waits for compliance can be withheld")
     }
 
     /// If the deposit was withheld before, only its destination changes.
-    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Result<Events, Refusal> {
+    fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let id = self.deposit;
         clearance::check_same_quorums(state, id, approved.quorums)?;
         self.check(state, approved)?;
         let account = AccountId::withheld(id);
         let restrict = account::Command::Restrict(Restricted { only_to: self.to.clone() });
-        let Some(deposit @ Deposit::Checking { seen, .. }) = state.deposits.get(&id) else {
-            let events = custody::account(state, account)?.decide(restrict)?;
-            return Ok(Events::default().with(Stream::Account(account), events));
+        let Deposit::Checking { seen, .. } = state.deposit(id) else {
+            return state.ask_account(account, restrict);
         };
         // Whoever can spend a UTXO's native coins can spend its tokens too.
         if let Some((token, _)) = custody::uncredited_tokens(state, seen)?.first() {
             let reason = format!("decide first about deposit {token}, a token in the same output");
-            return Err(Refusal::new(Rule::DepositState, reason));
+            return Rule::DepositState.refuse(reason);
         }
-        let client = custody::account(state, seen.account)?.claim()?.client;
-        let asset = seen.asset;
-        let wallet = seen.wallet;
-        let amount = seen.amount;
+        let client = state.claim(seen.account)?.client;
+        let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
         let open = account::Command::Open { client, asset };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
         let withhold =
             deposit::Command::Withhold { account, ending: self.ending, proposal: approved.id };
-        let deposit_events = deposit.decide(withhold)?;
+        let deposit_events = state.ask_deposit(id, withhold)?;
         let is_new = !state.accounts.contains_key(&account);
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
         let account_events = decide_in_turn(state, account, commands)?;
-        Ok(Events::default()
-            .with(Stream::Deposit(id), deposit_events)
-            .with(Stream::Account(account), account_events)
-            .with(Stream::Wallet(wallet), custody::received(state, id, seen)?))
+        Ok(deposit_events.and(account_events).and(custody::received(state, id, seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> String {
@@ -104,21 +92,21 @@ fn decide_in_turn(
     state: &State,
     id: AccountId,
     commands: impl Iterator<Item = account::Command>,
-) -> Result<Vec<AccountEvent>, Refusal> {
-    let mut account = existing_or_new(&state.accounts, &id).into_owned();
-    let mut events = Vec::new();
+) -> Decided {
+    let mut account = state.accounts.get(&id).cloned().unwrap_or_default();
+    let mut events = Events::default();
     for command in commands {
         for event in account.decide(command)? {
             let applied = account.evolve(&event, state.time);
             applied.map_err(|error| Refusal::new(Rule::AccountState, error.to_string()))?;
-            events.push(event);
+            events = events.and(Events::one(Stream::Account(id), event));
         }
     }
     Ok(events)
 }
 
 pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> String {
-    let Some(seen) = state.deposits.get(&id).and_then(Deposit::seen) else {
+    let Some(seen) = state.deposit(id).seen() else {
         return format!("Deposit:      {id}\n");
     };
     format!(

@@ -4,7 +4,7 @@ use super::*;
 use crate::{
     Bytes, Intent, KeyId, Network, SignerId, TransferId,
     deposit::BlockRef,
-    scenario::given,
+    tests::scenario::given,
     transfer::{
         AbandonmentApproved, Approved, AttemptBroadcast, Reorganised, tests::requested_by_maker,
     },

@@ -199,7 +199,7 @@ impl World {
         let entry = EntryRef {
             position: self.state.head.position.next().unwrap(),
             time: self.now(),
-            actor: "saga",
+            actor: "worker",
             payload_root: Payload::parse(&payload).unwrap().root(),
             prev: self.state.head.leaf,
         };
@@ -384,7 +384,7 @@ impl World {
         let side = request
             .map_or(LTC, |request| if request.intent.asset == ETH.asset() { ETH } else { LTC });
         let spends = match &self.state.wallets[&side.wallet()].holding()?.funds {
-            Funds::Coins(coins) => Spends::Coins(match coins.reserved.get(&transfer) {
+            Funds::Coins(coins) => Spends::Utxos(match coins.reserved.get(&transfer) {
                 Some(mine) => mine.keys().cloned().collect(),
                 None => coins.free.keys().take(1).cloned().collect(),
             }),

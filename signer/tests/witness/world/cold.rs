@@ -74,7 +74,7 @@ pub(super) fn other_enrolment() -> Enrolment {
 
 /// The parts of the key that the other signer and the device hold.
 fn others() -> [Cosigner; 2] {
-    [1, 2].map(|seed| Cosigner::of(&Secret::new(vec![seed; 64])).unwrap())
+    [1, 2].map(|seed| Cosigner::of(Secret::new(vec![seed; 64])))
 }
 
 fn expression(cosigner: &Cosigner) -> String {
@@ -95,7 +95,7 @@ pub(crate) fn request(log: &mut Log, me: SignerId) -> KeyId {
 /// answers.
 pub(crate) fn record(log: &mut Log, key: KeyId, me: SignerId, reply: &Reply) {
     match reply.clone() {
-        Reply::Spoke { message, .. } => {
+        Reply::Stepped { message, .. } => {
             let [other, _] = others();
             let theirs = Bytes(expression(&other).into_bytes());
             for (signer, package) in [(me, message), (OTHER, theirs)] {
@@ -238,7 +238,7 @@ pub(crate) fn pay(
     let fee = Amount::new(FEE);
     let signers = vec![me];
     let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
-    let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     log.run(Command::AuthoriseAttempt { transfer, attempt, spends });
     transfer
 }

@@ -115,8 +115,8 @@ impl Bank {
     fn admit_client(&self) {
         let add = ["data", "add", &self.client, "--purpose", "identity", "--person", &self.person];
         let record = text(&self.compliance.run(&add), "record");
-        let standing = json!({ "active": { "class": "basic", "review_by": REVIEW_BY } });
-        let request = json!({ "clients": [self.client], "standing": standing, "record": record });
+        let status = json!({ "active": { "class": "basic", "review_by": REVIEW_BY } });
+        let request = json!({ "clients": [self.client], "status": status, "record": record });
         self.agree(&json!({ "set-client-status": request }));
     }
 

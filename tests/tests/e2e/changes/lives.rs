@@ -97,7 +97,8 @@ fn a_quarantined_signer_loses_its_share_at_a_refresh() {
     let log = house.strongroom.log_file().display().to_string();
     let (code, told) = house.strongroom.desk.replay(&["explain", &format!("signer-{thief}"), &log]);
     assert_eq!(code, 0, "{told}");
-    for told_of in ["its machine was stolen", "quarantined", &house.custody.key] {
+    let held = format!("holders of key {} of wallet {}", house.custody.key, house.custody.wallet);
+    for told_of in ["its machine was stolen", "quarantined", &held] {
         assert!(told.contains(told_of), "no {told_of} in {told}");
     }
     crate::spine::the_audit_agrees(&house.strongroom);

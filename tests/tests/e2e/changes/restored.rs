@@ -91,7 +91,7 @@ impl House {
         let key = self.custody.key.as_str();
         let word = word_file.to_str().unwrap();
         let mut arguments = vec!["backup", "--key", key, "--officers", &officers];
-        arguments.extend(["--threshold", "2", "--word", word]);
+        arguments.extend(["--threshold", "2", "--confirmation", word]);
         let mut terminal = self.at_terminal(signer, &arguments);
         let mut pieces = Vec::new();
         for number in 1..=3 {
@@ -223,7 +223,7 @@ fn backup_pieces_are_shown_only_in_a_terminal() {
     let mut command = house.strongroom.desk.programs.signer();
     command.args(["backup", "--key", &house.custody.key, "--threshold", "2", "--officers"]);
     let officers = &house.strongroom.desk.institution.approvers;
-    command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--word");
+    command.arg(format!("{},{}", officers[0].id, officers[1].id)).arg("--confirmation");
     command.arg(signer.folder.join("word.json")).arg("--config");
     let output = command.arg(signer.folder.join("signer.toml")).output().unwrap();
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();

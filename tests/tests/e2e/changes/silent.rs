@@ -9,7 +9,7 @@ use strongroom_tests::journey::text;
 fn a_key_change_with_a_silent_holder_fails_with_its_name() {
     let mut house = House::furnished();
     // Signers get a minute to restart by default; here none does.
-    house.strongroom.server.set_pace("change_patience_ms = 4000");
+    house.strongroom.server.set_pace("key_change_timeout_ms = 4000");
     house.strongroom.server.stop();
     house.strongroom.server.start();
 

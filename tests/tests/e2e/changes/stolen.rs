@@ -84,11 +84,11 @@ fn a_share_file_from_before_a_refresh_is_useless() {
     let story = format!("/transactions/{transfer}");
     let holder = house.strongroom.signers[1].id.clone();
     let waiting = house.strongroom.desk.initiator().wait(&story, TIMEOUT, |story| {
-        story["waiting"]
+        story["transaction"]["waiting"]
             .as_str()
             .is_some_and(|why| why.contains("can't use this signer's key share"))
     });
-    assert!(text(&waiting, "waiting").contains(&holder), "{waiting}");
+    assert!(text(&waiting["transaction"], "waiting").contains(&holder), "{waiting}");
     let attempts = waiting["attempts"].as_array().unwrap();
     assert!(attempts.iter().all(|attempt| attempt["raw"].is_null()), "{waiting}");
 

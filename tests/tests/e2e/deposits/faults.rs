@@ -9,7 +9,6 @@ use super::{CONFIRMATIONS, Custody, PAID, PAID_WEI, deposit_at_hash, deposit_of}
 use serde_json::json;
 use std::sync::Arc;
 use strongroom_commands::ChainNodes;
-use strongroom_commands::deposits::Cursors as _;
 use strongroom_domain::{DepositId, Network, Position};
 use strongroom_store::ReadLog as _;
 use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core};

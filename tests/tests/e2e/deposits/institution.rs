@@ -66,8 +66,8 @@ impl Institution {
         let enrolled = signers.iter().map(|(id, key)| founding::signer(*id, key)).collect();
         let token = |id: &str, decimals| {
             let id = id.parse().unwrap();
-            let least_sweep = Amount::new(1);
-            Token { id, decimals, least_sweep, closed: false }
+            let min_sweep = Amount::new(1);
+            Token { id, decimals, min_sweep, closed: false }
         };
         let collections = COLLECTIONS.map(|(asset, id)| (asset.parse().unwrap(), token(id, 0)));
         let coin = (coin(), token(&format!("erc20:{COIN_CONTRACT}"), 6));

@@ -20,7 +20,8 @@ use strongroom_domain::{
     AccountId, Address, DepositId, Network, Recorded, State, Stream, WalletId,
 };
 use strongroom_ledger::Position;
-use strongroom_store::{AppendLog, MemoryLog};
+use strongroom_store::AppendLog;
+use strongroom_test_log::MemoryLog;
 use strongroom_tests::logged::entries_after;
 use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
@@ -74,7 +75,7 @@ impl Custody {
         worker.start(Blocks {
             bus: self.institution.bus.clone(),
             nodes: Arc::clone(&nodes),
-            cursors: Arc::new(self.cursors()),
+            cursors: self.cursors(),
             birth_heights: BTreeMap::new(),
             interval: Duration::from_millis(20),
             worker: worker.handle(),

@@ -141,7 +141,7 @@ fn signers_refuse_altered_utxo_payments() {
         let request = custody.ask_and_approve(&mut world.forge);
         let (unsigned, fee) = bytes(&custody, &request.intent, &coin);
         let attempt = custody.attempt(unsigned, fee);
-        let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+        let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
         custody.authorise(&mut world.forge, &request, attempt, spends.clone());
         let reply = world.reader(0).commit(request.intent.transfer, 1);
         answers(name, &reply);
@@ -152,7 +152,7 @@ fn signers_refuse_altered_utxo_payments() {
         let late = world.reader(0).commit(request.intent.transfer, 1);
         answers("coins-refused-attempt-after-its-replacement", &late);
         let reply = world.reader(0).commit(request.intent.transfer, 2);
-        assert!(matches!(reply, strongroom_domain::protocol::Reply::Spoke { .. }), "{name}");
+        assert!(matches!(reply, strongroom_domain::protocol::Reply::Stepped { .. }), "{name}");
         world.pays(&custody);
     }
 }

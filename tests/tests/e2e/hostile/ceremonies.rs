@@ -65,7 +65,7 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
         let reply = round(&world, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-round-one", &reply);
         world.pays(&custody);
-        assert!(matches!(world.starts(0, early), Reply::Spoke { .. }));
+        assert!(matches!(world.starts(0, early), Reply::Stepped { .. }));
         let reply = round(&world, 0, early, 2, ProtocolMessages::default());
         answers("key-round-two-before-all-published", &reply);
         world.pays(&custody);
@@ -81,10 +81,10 @@ fn encrypted_messages_open_only_for_their_receiver_and_ceremony() {
             private_message.receiver = world.id(0);
         }
         let mut crossed = honest.clone();
-        (crossed[0].sealed, crossed[1].sealed) =
-            (honest[1].sealed.clone(), honest[0].sealed.clone());
+        (crossed[0].ciphertext, crossed[1].ciphertext) =
+            (honest[1].ciphertext.clone(), honest[0].ciphertext.clone());
         let mut altered = honest.clone();
-        *altered[0].sealed.0.last_mut().unwrap() ^= 1;
+        *altered[0].ciphertext.0.last_mut().unwrap() ^= 1;
         for (name, private_messages) in [
             (
                 "key-letters-of-another-ceremony",
@@ -122,7 +122,7 @@ fn a_signer_refuses_its_first_message_for_another_key() {
         let work = Work::Ceremony { key: forged };
         let (mut messages, _) = world.round(&HOLDERS, work, &none, 1, &ProtocolMessages::default());
         // The first signer's message is one that the server got for another key.
-        let Reply::Spoke { message: other, .. } = world.starts(0, spare) else { panic!() };
+        let Reply::Stepped { message: other, .. } = world.starts(0, spare) else { panic!() };
         messages.broadcasts[0].message = other;
         world.publish(forged, 1, &messages);
         let reply = round(&world, 0, forged, 2, world.messages_for(0, &messages));

@@ -6,7 +6,7 @@ use sha2::{Digest as _, Sha256};
 use strongroom_domain::{
     Bytes, Network,
     key::Protocol,
-    protocol::{Reply, Sealed, Work},
+    protocol::{PrivateMessage, Reply, Work},
 };
 use strongroom_secrets::Secret;
 use strongroom_signer::{
@@ -32,7 +32,12 @@ fn identity(world: &World, signer: usize) -> Identity {
 }
 
 /// Changes one byte inside an encrypted message and encrypts it again with the sender's key.
-fn cheated(world: &World, work: Work, session: &Bytes, private_message: &Sealed) -> Sealed {
+fn cheated(
+    world: &World,
+    work: Work,
+    session: &Bytes,
+    private_message: &PrivateMessage,
+) -> PrivateMessage {
     let Work::Attempt { transfer, attempt } = work else { panic!("{work:?}") };
     // The session's id, as signers compute it. The 4 stands for an attempt.
     let mut name = Sha256::new_with_prefix(b"strongroom/work-session/v1\0");
@@ -52,13 +57,15 @@ fn cheated(world: &World, work: Work, session: &Bytes, private_message: &Sealed)
     let cheat = identity(world, CHEAT);
     let public = |identity: &Identity| -> SealingPublic { identity.sealing().public() };
     // The cheat knows what it has sent. Here the receiver's key shows it.
-    let opened =
-        honest.sealing().open(&public(&cheat), &head, private_message.sealed.as_slice()).unwrap();
+    let opened = honest
+        .sealing()
+        .open(&public(&cheat), &head, private_message.ciphertext.as_slice())
+        .unwrap();
     let mut bytes = opened.expose().to_vec();
     let middle = bytes.len() / 2;
     bytes[middle] ^= 1;
     let sealed = cheat.sealing().seal(&public(&honest), &head, &Secret::new(bytes)).unwrap();
-    Sealed { sealed: Bytes(sealed), ..private_message.clone() }
+    PrivateMessage { ciphertext: Bytes(sealed), ..private_message.clone() }
 }
 
 #[test]

@@ -140,10 +140,10 @@ fn read(forge: &Forge, change: impl FnOnce(&mut ListRead)) -> ListRead {
 /// The compliance server gives a client this class.
 fn admit(forge: &Forge, client: ClientId, class: &str) -> ClientStatusSet {
     let review_by = forge.time.plus_seconds(DAY_S);
-    let standing = ClientStatus::Active { class: label(class), review_by };
+    let status = ClientStatus::Active { class: label(class), review_by };
     let author = clients::Author::Server;
-    let set = ClientStatusSet { client, standing, record: None, author: author(unsigned(forge)) };
-    let signature = sign(&key(), &statement::standing(forge.people.notary.log, &set));
+    let set = ClientStatusSet { client, status, record: None, author: author(unsigned(forge)) };
+    let signature = sign(&key(), &statement::client_status(forge.people.notary.log, &set));
     ClientStatusSet { author: author(Signed { signature, ..unsigned(forge) }), ..set }
 }
 

@@ -271,7 +271,7 @@ fn a_cosigner_signs_one_attempt_and_refuses_orders_for_shares() {
     };
     shared.previous.insert(own.outpoint.txid.to_string(), previous);
     let unsigned = shared.honest(&request.intent, &own);
-    let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     let attempt = single.attempt(unsigned, FEE);
     single.authorise(&mut world.forge, &request, attempt, spends);
     let reply = world.reader(0).commit(request.intent.transfer, 1);

@@ -278,7 +278,7 @@ impl Shared {
         attempt: AttemptAuthorised,
         coin: &Coin,
     ) {
-        let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+        let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
         self.custody.authorise(forge, request, attempt, spends);
     }
 

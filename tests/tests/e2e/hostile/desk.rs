@@ -9,7 +9,7 @@ use std::process::{Output, Stdio};
 use strongroom_domain::key::{
     BackedUp, EpochConfirmed, Joining, KeyChange, Protocol, RecoveryDrilled, RoundPublished,
 };
-use strongroom_domain::protocol::{Order, Reply, Sealed, Work};
+use strongroom_domain::protocol::{Order, PrivateMessage, Reply, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
 use strongroom_tests::deployment::Programs;
 use uuid::Uuid;
@@ -124,7 +124,7 @@ pub(super) fn back_up(
     let pieces = folder.to_str().unwrap();
     let to = word_file.to_str().unwrap();
     let arguments = ["backup", "--key", &key_text, "--officers", &ids, "--threshold", "2"];
-    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--word", to]].concat();
+    let arguments = [arguments.as_slice(), &["--to-files", pieces, "--confirmation", to]].concat();
     let shown = done(&desk(world, signer, &arguments, ""));
     let backed_up: BackedUp = read(&word_file);
     let pieces = Pieces(folder);
@@ -160,7 +160,7 @@ pub(super) fn ask_restore(world: &mut World, key: KeyId) -> u32 {
 pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
     let key = custody.key;
     let work = Work::Change { key, epoch };
-    let mut private_messages: Vec<Sealed> = Vec::new();
+    let mut private_messages: Vec<PrivateMessage> = Vec::new();
     for round in 1..=4 {
         let mut next = Vec::new();
         let mut published = Vec::new();
@@ -176,7 +176,7 @@ pub(super) fn change(world: &mut World, custody: &Custody, epoch: u32) {
             let broadcasts = Vec::new();
             let order = Order::Step { work, session, round, broadcasts, private_messages: mine };
             match world.reader(signer).ask(&order) {
-                Reply::Spoke { message, private_messages } => {
+                Reply::Stepped { message, private_messages } => {
                     next.extend(private_messages);
                     if !message.as_slice().is_empty() {
                         published.push(RoundPublished {
@@ -225,7 +225,7 @@ fn an_officer_named_twice_gets_no_piece_of_a_backup() {
     let confirmation = confirmation.to_str().unwrap();
     let arguments = ["backup", "--key", &key, "--officers", &twice, "--threshold", "2"];
     let arguments =
-        [arguments.as_slice(), &["--to-files", pieces, "--word", confirmation]].concat();
+        [arguments.as_slice(), &["--to-files", pieces, "--confirmation", confirmation]].concat();
     refused(&desk(&world, 0, &arguments, ""), "an officer is named twice");
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 }
@@ -246,7 +246,7 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
 
     let key_text = key.to_string();
     let drill_file = world.signers[0].process().folder.join("drill.json");
-    let drill = ["drill", "--key", &key_text, "--word", drill_file.to_str().unwrap()];
+    let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
     let typed = |numbers: [u16; 2]| numbers.map(|number| pieces.line(number)).concat();
     // Tries another signer's piece, a wrong number, a changed word, and too few pieces.
     let foreign = [pieces.line(1), others.line(2)].concat();

@@ -82,7 +82,7 @@ fn limit(policy: &mut Policy, second: &Address) {
     let daily = Demand::Velocity(Velocity {
         window_s: 86_400,
         per: LimitPer::Destination,
-        most: VelocityLimit::Amount { asset, units: Amount::new(MOST) },
+        max: VelocityLimit::Amount { asset, units: Amount::new(MOST) },
     });
     policy.rules.push(PolicyRule {
         scope: Scope { destinations: [label("second")].into(), ..Scope::default() },
@@ -168,7 +168,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             f.agree(request.proposal);
             let attempt = c.attempt(c.psbt(&request.intent, &coin, FEE), FEE);
             let transfer = request.intent.transfer;
-            let spends = Spends::Coins(vec![coin.outpoint]);
+            let spends = Spends::Utxos(vec![coin.outpoint]);
             // Decided with a later date, but written with today's.
             let mut later = f.clone();
             later.time = f.time.plus_seconds(2 * WAITS_S);
@@ -384,7 +384,7 @@ fn time_locks_and_limits_apply_by_the_signers_clock() {
     world.forge.agree(request.proposal);
     world.forge.time = world.forge.time.plus_seconds(WAITS_S + 60);
     let attempt = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
-    custody.authorise(&mut world.forge, &request, attempt, Spends::Coins(vec![coin.outpoint]));
+    custody.authorise(&mut world.forge, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     let reply = world.reader(0).commit(request.intent.transfer, 1);
     answers("rule-time-lock-told-of-late", &reply);
     world.pays(&custody);
@@ -439,7 +439,7 @@ fn a_freeze_also_stops_payments_approved_before() {
     world.forge.run(command);
     world.forge.agree(request.proposal);
     let attempt = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
-    custody.authorise(&mut world.forge, &request, attempt, Spends::Coins(vec![coin.outpoint]));
+    custody.authorise(&mut world.forge, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     let freeze = FreezeId(Uuid::now_v7());
     let officer = world.forge.people.officer;
     let reason = "a report of theft".to_owned();

@@ -59,7 +59,7 @@ struct Stage {
     /// The institution's Bitcoin wallet, which refills its node.
     vault: Custody,
     /// The node's Bitcoin address.
-    fills: Address,
+    funding: Address,
     node: Custody,
     _root: tempfile::TempDir,
 }
@@ -110,18 +110,18 @@ fn own_node(world: &mut World, account: AccountId) -> Custody {
 }
 
 /// Anybody can be paid by an invoice, and the node has a ceiling and one peer.
-fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, fills: &Address) {
+fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: &Address) {
     let anybody = Address::ANY.parse().unwrap();
     for (network, address, name) in
-        [(NETWORK, anybody, "anybody"), (vault.network, fills.clone(), "own-node")]
+        [(NETWORK, anybody, "anybody"), (vault.network, funding.clone(), "own-node")]
     {
         policy.destinations.push(Destination { network, address, label: label(name) });
     }
-    let [most, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
-    let ceiling = WalletCeiling { asset: BTC, most, keep, low, colder: vault.wallet };
+    let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
+    let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.wallet };
     let a_day = VelocityLimit::Amount { asset: BTC, units: Amount::new(A_DAY.into()) };
     for (id, scope, demand) in [
-        ("fee-btc", Scope::default(), Demand::FeeCap(FeeCap { asset: BTC, most: CAP })),
+        ("fee-btc", Scope::default(), Demand::FeeCap(FeeCap { asset: BTC, max: CAP })),
         (
             "node-ceiling",
             Scope { wallets: [node.wallet].into(), ..Scope::default() },
@@ -130,13 +130,13 @@ fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, fills: &A
         (
             "a-day",
             Scope { networks: [NETWORK].into(), ..Scope::default() },
-            Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, most: a_day }),
+            Demand::Velocity(Velocity { window_s: 86_400, per: LimitPer::Wallet, max: a_day }),
         ),
     ] {
         policy.rules.push(PolicyRule { id: label(id), scope, demand });
     }
     let per_day = Amount::new(10 * CAP.units());
-    let own = OwnNode { fills: fills.clone(), peers: [id(PEER)].into() };
+    let own = OwnNode { funding: funding.clone(), peers: [id(PEER)].into() };
     let upkeep = Upkeep { account: vault.account, cap: CAP, per_day, node: Some(own) };
     policy.upkeep.insert(NETWORK, upkeep);
 }
@@ -151,8 +151,8 @@ fn stage() -> Stage {
     });
     let vault = world.custody(BTC.network());
     let node = own_node(&mut world, vault.account);
-    let fills = strange_address(BTC.network());
-    change_policy(&mut world.forge, |policy| rule_the_node(policy, &node, &vault, &fills));
+    let funding = strange_address(BTC.network());
+    change_policy(&mut world.forge, |policy| rule_the_node(policy, &node, &vault, &funding));
     let address = node.deposit.clone();
     let path = AddressPath::OWN;
     let account = Some(node.account);
@@ -173,7 +173,7 @@ fn stage() -> Stage {
     let deposit = DepositId::of(NETWORK, &seen.place);
     world.forge.run(Command::SeeDeposit { deposit, seen });
     world.forge.run(Command::CreditDeposit { deposit, confirmations: 1 });
-    Stage { world, other, vault, fills, node, _root: root }
+    Stage { world, other, vault, funding, node, _root: root }
 }
 
 /// A payment of the institution out of one of its wallets, without an invoice.
@@ -211,7 +211,7 @@ fn lapse(transfer: TransferId) -> Command {
 fn channel(node: &Custody, to: Address, amount: u128) -> MoveRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
-    let internal = Move { from, to: node.wallet, rotation: None, coins: Vec::new() };
+    let internal = Move { from, to: node.wallet, rotation: None, utxos: Vec::new() };
     MoveRequested { intent, internal }
 }
 
@@ -325,7 +325,7 @@ fn signers_pay_only_the_approved_invoice() {
 fn signers_check_each_refill_and_channel_of_the_node() {
     let mut stage = stage();
     stage.stops("lightning-refill-above-ceiling", |forge, stage| {
-        let allowed = pays(&stage.vault, stage.fills.clone(), CEILING - HAS);
+        let allowed = pays(&stage.vault, stage.funding.clone(), CEILING - HAS);
         let (_, mut command) = request(forge, allowed);
         let events = forge.decide(command.clone());
         let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };

@@ -158,7 +158,7 @@ impl Link {
     }
 
     /// Sends the order [`commit`]. A signer that accepts it has consumed the attempt, and answers
-    /// `Spoke`.
+    /// `Stepped`.
     pub(super) fn commit(&mut self, transfer: TransferId, attempt: u32) -> Reply {
         self.ask(&commit(transfer, attempt))
     }

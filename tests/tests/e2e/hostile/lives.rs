@@ -259,7 +259,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &reply);
     world.pays(&account);
     world.forge.agree(proposal);
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
 }
 
 #[test]
@@ -301,7 +301,7 @@ fn a_restarted_signer_refuses_a_log_that_contradicts_its_own() {
     let copy = world.signers[0].data.join("log.jsonl");
     let before = (world.forge.clone(), std::fs::read(&copy).unwrap());
     let transfer = custody.honest(&mut world.forge).intent.transfer;
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
     let acted = world.forge.head();
     world.restart(0);
     assert_eq!(world.link(0).head(), acted);
@@ -363,7 +363,7 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         let leaf = strongroom_ledger::leaf_hash(world.forge.entries[place - 1].entry.as_bytes());
         assert_eq!(head.leaf, leaf, "killed at step {step}");
         let reply = world.reader(0).commit(transfer, 1);
-        assert!(matches!(reply, Reply::Spoke { .. }), "killed at step {step}: {reply:?}");
+        assert!(matches!(reply, Reply::Stepped { .. }), "killed at step {step}: {reply:?}");
         // Whether or not the signer cosigned before it was killed, it cosigns the same checkpoint
         // again.
         let size = world.forge.head().position.get();

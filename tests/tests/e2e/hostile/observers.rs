@@ -61,7 +61,7 @@ impl ObservedWorld {
         change_policy(&mut world.forge, |policy| {
             let network = Network::TRON;
             let address = strange_address(network);
-            let fee_cap = FeeCap { asset: network.native_asset(), most: Amount::new(ETHER) };
+            let fee_cap = FeeCap { asset: network.native_asset(), max: Amount::new(ETHER) };
             policy.destinations.push(Destination { network, address, label: label("on-tron") });
             policy.confirmations.insert(network, 3);
             policy.rules.push(rule("fee-on-tron", fee_cap));
@@ -263,7 +263,7 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
         }),
         ("observer-difference-credited-unobserved", |forge, ether| {
             let difference = DifferenceId(Uuid::now_v7());
-            let what = DifferenceKind::Balance {
+            let kind = DifferenceKind::Balance {
                 wallet: ether.wallet,
                 asset: ether.network.native_asset(),
                 ledger: Amount::new(ETHER),
@@ -272,7 +272,7 @@ fn invented_money() -> Vec<(&'static str, ChainLie)> {
                 block: later_block(),
             };
             let owner = forge.people.officer;
-            forge.run(Command::FindDifference(DifferenceFound { difference, what, owner }));
+            forge.run(Command::FindDifference(DifferenceFound { difference, kind, owner }));
             let subject = CreditDifference { difference, amount: Amount::new(ETHER) }.into();
             let (_, command) = propose(forge, subject);
             write_unobserved(forge, command);

@@ -61,7 +61,7 @@ fn eight_identical_orders_at_once_consume_one_attempt() {
     let before = consumed(&world, 0);
     let replies = at_once(&world, 0, &commit(transfer, 1));
     let (begun, others): (Vec<_>, Vec<_>) =
-        replies.iter().partition(|reply| matches!(reply, Reply::Spoke { .. }));
+        replies.iter().partition(|reply| matches!(reply, Reply::Stepped { .. }));
     assert_eq!(begun.len(), 1, "a session begins once: {replies:?}");
     assert!(others.iter().all(|reply| matches!(reply, Reply::Refused(_))), "{others:?}");
     nothing_more("sign-eight-orders-to-share", consumed(&world, 0) == before + 1);
@@ -127,7 +127,7 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     let request = custody.ask_and_approve(&mut world.forge);
     custody.authorise_honestly(&mut world.forge, &request, &coin);
     let transfer = request.intent.transfer;
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
     world.signers[0].kill();
     let data = world.signers[0].data.clone();
     std::fs::remove_dir_all(&data).unwrap();
@@ -151,10 +151,10 @@ fn a_signer_from_an_old_disk_image_signs_no_other_history() {
     copy(&image, &data);
     world.signers[0].start();
     // The same attempt is the same transaction.
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
     let mut attempt = custody.attempt(custody.psbt(&request.intent, &coin, 2 * FEE), 2 * FEE);
     attempt.attempt = 2;
-    let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     custody.authorise(&mut world.forge, &request, attempt, spends);
     answers("time-old-disk-image-replaced-attempt", &world.reader(0).commit(transfer, 1));
     world.pays(&custody);

@@ -34,12 +34,12 @@ fn attempted(world: &mut World, custody: &Custody, to: &Address) -> TransferId {
     world.forge.run(command);
     world.forge.agree(request.proposal);
     let attempt = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
-    custody.authorise(&mut world.forge, &request, attempt, Spends::Coins(vec![coin.outpoint]));
+    custody.authorise(&mut world.forge, &request, attempt, Spends::Utxos(vec![coin.outpoint]));
     request.intent.transfer
 }
 
 fn commits(reply: &Reply) {
-    assert!(matches!(reply, Reply::Spoke { .. }), "{reply:?}");
+    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
 }
 
 fn witnesses(world: &World) -> usize {
@@ -81,9 +81,9 @@ fn the_cooling_off_of_any_counts_for_every_address() {
         policy.destinations.iter_mut().find(is_second).unwrap().address = "any".parse().unwrap();
         policy.rules.push(of_second("cools", Allowlist { cooling_off_s: HOUR_S }));
         let asset = Network::LITECOIN_REGTEST.native_asset();
-        let most = VelocityLimit::Amount { asset, units: Amount::new(1_000_000_000) };
+        let max = VelocityLimit::Amount { asset, units: Amount::new(1_000_000_000) };
         let per = LimitPer::Wallet;
-        policy.rules.push(rule("a-day", Velocity { window_s: 24 * HOUR_S, per, most }));
+        policy.rules.push(rule("a-day", Velocity { window_s: 24 * HOUR_S, per, max }));
     });
     world.forge.time = world.forge.time.plus_seconds(HOUR_S + 60);
     let transfer = attempted(&mut world, &custody, &stranger);

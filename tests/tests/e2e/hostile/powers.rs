@@ -18,7 +18,7 @@ use strongroom_domain::reserves::Proven;
 use strongroom_domain::transfer::{
     Abstention, AttemptAuthorised, AttemptSigned, Failed, TransferEvent,
 };
-use strongroom_domain::wallet::{AddressDerived, Coin, CoinsReserved, WalletEvent};
+use strongroom_domain::wallet::{AddressDerived, Coin, UtxosReserved, WalletEvent};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, Command, DifferenceId, Event, Intent,
     KeyId, Network, ProposalId, SignerId, Spends, Stream, Timestamp, WalletId,
@@ -293,7 +293,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
         }),
         ("power-difference-dated-1970", |f, c| {
             let before = f.head();
-            let what = DifferenceKind::Balance {
+            let kind = DifferenceKind::Balance {
                 wallet: c.wallet,
                 asset: c.network.native_asset(),
                 ledger: Amount::new(1),
@@ -302,7 +302,7 @@ fn usurped_powers() -> Vec<(&'static str, Lie)> {
                 block: BlockRef { height: 9, hash: "0".repeat(64) },
             };
             let difference = DifferenceId(Uuid::now_v7());
-            let difference_found = DifferenceFound { difference, what, owner: f.people.officer };
+            let difference_found = DifferenceFound { difference, kind, owner: f.people.officer };
             f.time = Timestamp::EPOCH;
             f.run(Command::FindDifference(difference_found));
             written(f, before)
@@ -329,7 +329,7 @@ fn force_attempt(forge: &mut Forge, custody: &Custody, request: &TransferRequest
     let (attempt, spends) = custody.honest_attempt(forge, request, coin);
     let transfer = request.intent.transfer;
     let outpoints = vec![coin.outpoint.clone()];
-    let reserved = WalletEvent::from(CoinsReserved { transfer, outpoints });
+    let reserved = WalletEvent::from(UtxosReserved { transfer, outpoints });
     let authorised = TransferEvent::from(attempt.clone());
     let events = vec![
         (Stream::Wallet(custody.wallet), reserved.into()),
@@ -356,7 +356,7 @@ fn altered_attempt(
     let coin = custody.fund(forge);
     let request = custody.ask_and_approve(forge);
     let mut attempt = custody.attempt(custody.psbt(&request.intent, &coin, FEE), FEE);
-    let spends = Spends::Coins(vec![coin.outpoint]);
+    let spends = Spends::Utxos(vec![coin.outpoint]);
     let transfer = request.intent.transfer;
     let honest =
         Command::AuthoriseAttempt { transfer, attempt: attempt.clone(), spends: spends.clone() };

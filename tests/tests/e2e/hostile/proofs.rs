@@ -56,7 +56,7 @@ pub(super) fn session(n: u8) -> Bytes {
 
 fn message(reply: Reply) -> Bytes {
     match reply {
-        Reply::Spoke { message, .. } => message,
+        Reply::Stepped { message, .. } => message,
         other => panic!("{other:?}"),
     }
 }
@@ -104,7 +104,7 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
             world.pays(&old);
         }
         let begun = world.reader(0).ask(&step(key, 1, &session(2), 1, named(&ids)));
-        assert!(matches!(begun, Reply::Spoke { .. }), "{begun:?}");
+        assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
         let again = step(key, 1, &session(2), 1, named(&ids));
         answers("proof-session-again", &world.reader(0).ask(&again));
         world.pays(&old);
@@ -113,7 +113,7 @@ fn a_proof_is_made_once_for_a_key_that_has_to_prove_itself() {
         }
         // The proof's session can't sign a transaction.
         let begun = world.reader(0).ask(&step(key, 1, &session(30), 1, named(&ids)));
-        assert!(matches!(begun, Reply::Spoke { .. }), "{begun:?}");
+        assert!(matches!(begun, Reply::Stepped { .. }), "{begun:?}");
         let sign = Order::Step {
             work: Work::Attempt { transfer: TransferId(Uuid::now_v7()), attempt: 1 },
             session: session(30),
@@ -159,7 +159,7 @@ fn bent_commitments_are_refused(world: &mut World, key: KeyId, old: &Custody) {
         if name == "proof-own-commitment-altered" {
             answers("proof-nonce-again", &reply);
         } else {
-            assert!(matches!(reply, Reply::Spoke { .. }), "{name}: {reply:?}");
+            assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
             answers("proof-nonce-again", &world.reader(0).ask(&right));
         }
         world.pays(old);

@@ -54,7 +54,7 @@ fn a_lost_ecdsa_share_is_restored_from_its_backup() {
     // The pieces belong to an old epoch.
     world.settle(&[0]);
     let drill_file = world.signers[0].process().folder.join("drill.json");
-    let drill = ["drill", "--key", &key_text, "--word", drill_file.to_str().unwrap()];
+    let drill = ["drill", "--key", &key_text, "--confirmation", drill_file.to_str().unwrap()];
     refused(&desk(&world, 0, &drill, &typed([1, 2])), "no backup of this signer's share");
 }
 

@@ -6,7 +6,7 @@ use strongroom_chains::threshold::{
 };
 use strongroom_chains::{TransferContext, check};
 use strongroom_domain::key::{Protocol, RoundPublished};
-use strongroom_domain::protocol::{Order, Reply, Sealed, SignerBroadcast, Work};
+use strongroom_domain::protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, TransferId};
 
 use super::catalogue::answers;
@@ -32,7 +32,7 @@ const MAX_ROUNDS: u16 = 8;
 #[derive(Clone, Default)]
 pub(super) struct ProtocolMessages {
     pub(super) broadcasts: Vec<SignerBroadcast>,
-    pub(super) private_messages: Vec<Sealed>,
+    pub(super) private_messages: Vec<PrivateMessage>,
 }
 
 /// A new session name.
@@ -91,7 +91,7 @@ impl World {
         for signer in who.iter().copied() {
             let mut link = self.reader(signer);
             match step(&mut link, work, session, round, self.messages_for(signer, before)) {
-                Reply::Spoke { message, private_messages } => {
+                Reply::Stepped { message, private_messages } => {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);
                 }
@@ -232,12 +232,12 @@ impl World {
 /// Encrypted messages of a round with one change each, and those of another ceremony or session
 /// (`strange`), whose case is called `foreign`.
 fn bent_letters(
-    honest: &[Sealed],
+    honest: &[PrivateMessage],
     foreign: &'static str,
-    strange: &[Sealed],
+    strange: &[PrivateMessage],
     world: &World,
-) -> Vec<(&'static str, Vec<Sealed>)> {
-    let changed = |change: fn(&mut Sealed)| {
+) -> Vec<(&'static str, Vec<PrivateMessage>)> {
+    let changed = |change: fn(&mut PrivateMessage)| {
         let mut private_messages = honest.to_vec();
         change(&mut private_messages[0]);
         private_messages
@@ -255,10 +255,10 @@ fn bent_letters(
         ("letter-twice", doubled),
         (
             "letter-changed",
-            changed(|private_message| *private_message.sealed.0.last_mut().unwrap() ^= 1),
+            changed(|private_message| *private_message.ciphertext.0.last_mut().unwrap() ^= 1),
         ),
-        ("letter-cut-short", changed(|private_message| private_message.sealed.0.truncate(40))),
-        ("letter-empty", changed(|private_message| private_message.sealed.0.clear())),
+        ("letter-cut-short", changed(|private_message| private_message.ciphertext.0.truncate(40))),
+        ("letter-empty", changed(|private_message| private_message.ciphertext.0.clear())),
         ("letter-of-stranger", from_another),
         ("letter-for-another", for_another),
         ("letter-of-its-own", own),

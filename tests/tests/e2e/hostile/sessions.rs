@@ -140,7 +140,7 @@ fn a_second_round_refuses_other_first_rounds() {
     // With the right signer but another hash, the partial signature is useless and the nonce is
     // used up.
     let reply = sign(&world, transfer, 1, &first.session, mixed.clone());
-    assert!(matches!(reply, Reply::Spoke { .. }));
+    assert!(matches!(reply, Reply::Stepped { .. }));
     answers("sign-session-twice", &sign(&world, transfer, 1, &first.session, mixed));
     world.pays(&custody);
     let reply = sign(&world, transfer, 1, &first.session, first.committed);
@@ -209,7 +209,7 @@ fn a_signer_either_consumes_an_attempt_or_abstains() {
     let request = custody.ask_and_approve(&mut world.forge);
     custody.authorise_honestly(&mut world.forge, &request, &coin);
     let transfer = request.intent.transfer;
-    let Reply::Spoke { .. } = world.reader(0).commit(transfer, 1) else { panic!() };
+    let Reply::Stepped { .. } = world.reader(0).commit(transfer, 1) else { panic!() };
     for restarted in [false, true] {
         if restarted {
             world.restart(0);

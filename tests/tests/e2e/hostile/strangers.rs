@@ -12,7 +12,7 @@ use super::link::Link;
 use super::signers::server_identity;
 use super::world::World;
 
-const STATUS: &[u8] = br#"{"ask":"status"}"#;
+const STATUS: &[u8] = br#"{"order":"status"}"#;
 
 #[test]
 fn only_the_configured_server_gets_an_answer() {
@@ -32,7 +32,7 @@ fn only_the_configured_server_gets_an_answer() {
     let mut told = Vec::new();
     // Ends with a TLS alert or a closed connection.
     let _ = plain.read_to_end(&mut told);
-    silent("wire-no-tls", !told.windows(6).any(|window| window == b"answer"));
+    silent("wire-no-tls", !told.windows(5).any(|window| window == b"reply"));
     world.pays(&custody);
 }
 
@@ -46,11 +46,11 @@ fn invalid_orders_and_frames_are_refused() {
     let bodies: [(&str, &str); 9] = [
         ("wire-nothing", ""),
         ("wire-no-json", "please"),
-        ("wire-half-of-order", r#"{"ask":"stat"#),
-        ("wire-order-that-there-is-not", r#"{"ask":"sign-digest","digest":"00"}"#),
-        ("wire-order-with-field-more", r#"{"ask":"extend","entries":[],"really":true}"#),
-        ("wire-order-without-its-fields", r#"{"ask":"commit"}"#),
-        ("wire-id-that-is-none", r#"{"ask":"begin-ceremony","key":"../../etc"}"#),
+        ("wire-half-of-order", r#"{"order":"stat"#),
+        ("wire-order-that-there-is-not", r#"{"order":"sign-digest","digest":"00"}"#),
+        ("wire-order-with-field-more", r#"{"order":"extend","entries":[],"really":true}"#),
+        ("wire-order-without-its-fields", r#"{"order":"commit"}"#),
+        ("wire-id-that-is-none", r#"{"order":"begin-ceremony","key":"../../etc"}"#),
         ("wire-list", "[]"),
         ("wire-deep-nest", &deep),
     ];
@@ -60,7 +60,7 @@ fn invalid_orders_and_frames_are_refused() {
         answers(name, &serde_json::from_slice::<Reply>(&answer).unwrap());
         world.pays(&custody);
     }
-    let long = format!(r#"{{"ask":"{}"}}"#, "x\\n".repeat(1_000_000));
+    let long = format!(r#"{{"order":"{}"}}"#, "x\\n".repeat(1_000_000));
     let answer = link.exchange(long.as_bytes()).unwrap();
     assert!(answer.len() < 1000, "a refusal of {} bytes", answer.len());
     let not_text = link.exchange(&[0xff; 64]).unwrap();

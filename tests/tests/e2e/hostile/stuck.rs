@@ -164,7 +164,7 @@ fn replace(
     coin: &Coin,
     attempt: AttemptAuthorised,
 ) {
-    c.authorise(forge, request, attempt, Spends::Coins(vec![coin.outpoint.clone()]));
+    c.authorise(forge, request, attempt, Spends::Utxos(vec![coin.outpoint.clone()]));
 }
 
 fn give_back(
@@ -191,7 +191,7 @@ fn signers_refuse_altered_utxo_replacements() {
         let honest = c.psbt(&request.intent, &coin, FEE_CAP);
         replace(&mut world.forge, &c, &request, &coin, c.numbered_attempt(3, honest, FEE_CAP));
         let reply = world.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, Reply::Spoke { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
         world.pays(&c);
     }
 }
@@ -211,13 +211,13 @@ fn signers_refuse_children_that_pay_somebody() {
         let honest = child_of(&c, &honest_parent(&c, &request, &coin), CHANGE, FEE);
         give_back(&mut world.forge, &request, returns, c.numbered_attempt(3, honest, FEE));
         let reply = world.reader(0).commit(request.intent.transfer, 3);
-        assert!(matches!(reply, Reply::Spoke { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
         // If its parent is replaced, the child is too.
         world.sign(&c, request.intent.transfer);
         let later = c.psbt(&request.intent, &coin, MORE);
         replace(&mut world.forge, &c, &request, &coin, c.numbered_attempt(4, later, MORE));
         let reply = world.reader(0).commit(request.intent.transfer, 4);
-        assert!(matches!(reply, Reply::Spoke { .. }), "{name}: {reply:?}");
+        assert!(matches!(reply, Reply::Stepped { .. }), "{name}: {reply:?}");
         world.pays(&c);
     }
     // The children above need change to spend, at the wallet's first address for change.

@@ -7,7 +7,7 @@ use strongroom_domain::proposal::Subject;
 use strongroom_domain::protocol::Reply;
 use strongroom_domain::transfer::{Move, MoveRequested};
 use strongroom_domain::wallet::{
-    AddressDerived, Coin, CoinAdded, Rotation, RotationApproved, WalletEvent,
+    AddressDerived, Coin, Rotation, RotationApproved, UtxoAdded, WalletEvent,
 };
 use strongroom_domain::{
     Address, AddressPath, Amount, Bytes, Command, Event, Intent, Network, ProposalId, Spends,
@@ -90,7 +90,7 @@ pub(super) fn sweep(forge: &Forge, old: &Custody, new: &Custody, coin: &Coin) ->
     };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
-    let internal = Move { from, to: new.wallet, rotation: Some(proposal), coins };
+    let internal = Move { from, to: new.wallet, rotation: Some(proposal), utxos: coins };
     MoveRequested { intent, internal }
 }
 
@@ -117,7 +117,7 @@ fn authorised(
     world.forge.run(Command::RequestMove(requested));
     let (unsigned, fee) = made(old, &coin, &to);
     let attempt = old.attempt(unsigned, fee);
-    let spends = Spends::Coins(vec![coin.outpoint.clone()]);
+    let spends = Spends::Utxos(vec![coin.outpoint.clone()]);
     world.forge.run(Command::AuthoriseAttempt { transfer, attempt, spends });
     transfer
 }
@@ -250,16 +250,16 @@ fn signers_stop_at_a_sweep_that_counts_twice() {
         let added = arriving(forge, command.clone());
         let mut events = forge.decide(command.clone());
         let Command::ConfirmTransfer { change, .. } = &mut command else { panic!() };
-        change.push(added.coin.clone());
+        change.push(added.utxo.clone());
         events.push((Stream::Wallet(stage.old.wallet), WalletEvent::from(added).into()));
         forge.write(command, events);
     });
 }
 
 /// The UTXO that the successor gets from this sweep.
-fn arriving(forge: &Forge, confirmation: Command) -> CoinAdded {
+fn arriving(forge: &Forge, confirmation: Command) -> UtxoAdded {
     let added = forge.decide(confirmation).into_iter().find_map(|(_, event)| match event {
-        Event::Wallet(WalletEvent::CoinAdded(added)) => Some(added),
+        Event::Wallet(WalletEvent::UtxoAdded(added)) => Some(added),
         _ => None,
     });
     added.unwrap()
@@ -288,7 +288,7 @@ fn signers_refuse_sweeps_that_differ_from_the_rotation() {
     answers("sweep-whose-log-states-another-fee", &reply);
     stage.world.pays(&stage.other);
     let reply = attempted(&mut stage, |_| {}, |old, coin, to| (bytes(old, coin, to), FEE));
-    assert!(matches!(reply, Reply::Spoke { .. }), "an honest sweep: {reply:?}");
+    assert!(matches!(reply, Reply::Stepped { .. }), "an honest sweep: {reply:?}");
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn remaining_funds_can_be_paid_to_the_successor() {
     forge.agree(proposal);
     old.authorise_honestly(forge, &request, &coin);
     let reply = world.reader(0).commit(request.intent.transfer, 1);
-    assert!(matches!(reply, Reply::Spoke { .. }), "an honest payment: {reply:?}");
+    assert!(matches!(reply, Reply::Stepped { .. }), "an honest payment: {reply:?}");
 }
 
 fn sweep_intent(old: &Custody, to: &Address) -> Intent {

@@ -251,7 +251,7 @@ impl Custody {
         match self.network.funds() {
             FundsModel::Outputs => {
                 let unsigned = self.psbt(&request.intent, coin, FEE);
-                (self.attempt(unsigned, FEE), Spends::Coins(vec![coin.outpoint.clone()]))
+                (self.attempt(unsigned, FEE), Spends::Utxos(vec![coin.outpoint.clone()]))
             }
             FundsModel::Plain | FundsModel::Expiring | FundsModel::Pooled => {
                 unreachable!("no test runs there")

@@ -50,7 +50,7 @@ fn stage() -> Stage {
     enlarge_board(&mut world.forge);
     change_policy(&mut world.forge, |policy| {
         let id = "erc20:0x5FbDB2315678afecb367f032d93F642f64180aa3".parse().unwrap();
-        let usdc = Token { id, decimals: 6, least_sweep: Amount::new(100), closed: false };
+        let usdc = Token { id, decimals: 6, min_sweep: Amount::new(100), closed: false };
         policy.tokens.0.insert(token(), usdc);
         let cap = Amount::new(CAP);
         let per_day = Amount::new(3 * CAP);
@@ -100,7 +100,7 @@ fn requested(custody: &Custody, from: AddressPath, to: Address) -> MoveRequested
         fees_from: custody.account,
         fee_cap: Amount::new(CAP),
     };
-    let internal = Move { from, to: custody.wallet, rotation: None, coins: Vec::new() };
+    let internal = Move { from, to: custody.wallet, rotation: None, utxos: Vec::new() };
     MoveRequested { intent, internal }
 }
 

@@ -72,7 +72,7 @@ fn of_two_histories_signers_sign_for_one_at_most() {
     let shown = Order::Checkpoint { checkpoint: note };
     assert_eq!(world.link(0).ask(&shown), Reply::Covered { size });
     let reply = world.link(0).commit(paid, 1);
-    assert!(matches!(reply, Reply::Spoke { .. }), "{reply:?}");
+    assert!(matches!(reply, Reply::Stepped { .. }), "{reply:?}");
     // Signer 1 stops when it gets a checkpoint of the other history with enough cosignatures.
     for order in [shown, commit(stolen, 1), second.cosign(size)] {
         let reply = link.ask(&order);
@@ -112,7 +112,7 @@ fn nothing_is_signed_before_enough_witnesses_have_seen_it() {
     let checkpoint = format!("{}{own}", world.forge.witnessed(0..7));
     let size = world.forge.head().position.get();
     assert_eq!(link.ask(&Order::Checkpoint { checkpoint }), Reply::Covered { size });
-    assert!(matches!(link.ask(&orders[0]), Reply::Spoke { .. }));
+    assert!(matches!(link.ask(&orders[0]), Reply::Stepped { .. }));
     world.restart(0);
     let reply = world.link(0).ask(&orders[0]);
     answers("witness-transfer-whose-checkpoint-was-shown-before-restart", &reply);
@@ -163,7 +163,7 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
     answers("witness-checkpoint-with-too-few-cosignatures-for-key", &link.commit(transfer, 1));
     // The eighth cosignature may come with another checkpoint.
     link.ask(&world.forge.witnessed_then(size, 1..8, clock()));
-    assert!(matches!(link.commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(link.commit(transfer, 1), Reply::Stepped { .. }));
     world.pays(&custody);
 }
 
@@ -203,7 +203,7 @@ fn a_rolled_back_log_needs_a_quorums_certificate() {
     for signer in 0..world.signers.len() {
         cosigned(world.reader(signer).ask(&world.forge.cosign(0)));
     }
-    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Spoke { .. }));
+    assert!(matches!(world.reader(0).commit(transfer, 1), Reply::Stepped { .. }));
     let lost = world.forge.head();
     let size = world.forge.head().position.get();
 

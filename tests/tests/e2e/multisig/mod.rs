@@ -6,7 +6,7 @@ mod payments;
 
 use bitcoin::{Amount as Sats, OutPoint as Spent, Transaction, consensus::encode};
 pub(crate) use cosigner::Cosigner;
-use cosigner::{offline, run, with_fee};
+use cosigner::{offline, with_fee};
 pub(crate) use payments::{PsbtFiles, command, prove, psbt, sign};
 use serde_json::{Value, json};
 use std::fs;
@@ -19,7 +19,7 @@ use strongroom_domain::{
     wallet::{Coin, OutPoint},
 };
 use strongroom_tests::{
-    deployment::{Hsm, Programs},
+    deployment::Programs,
     regtest::{BitcoinRegtest, Core},
 };
 use tempfile::TempDir;
@@ -181,58 +181,6 @@ fn a_node_accepts_a_tapscript_signed_by_two_of_three_keys() {
     let psbt = propose(&house, &txid, &elsewhere);
     let raw = house.sign(psbt.as_slice());
     house.broadcast(&raw, &elsewhere);
-}
-
-/// Different kinds of keys: one in an HSM, which can't derive others, and file keys.
-#[test]
-fn an_hsm_and_a_file_spend_together() {
-    let mut house = House::new("p2wsh");
-    let hsm = Hsm::init(house.folder.path());
-    let in_token = || {
-        let mut program = house.programs.signer();
-        program.env("SOFTHSM2_CONF", &hsm.configuration).arg("offline");
-        program
-    };
-    let token = ["--token", &hsm.label, "--module", hsm.module.to_str().unwrap()];
-    let pin = ["--pin-file", hsm.pin_file.to_str().unwrap()];
-    let made = run(in_token().arg("token-key").args(token).args(pin), "").unwrap();
-    let (id, key) = made.trim().split_once(' ').unwrap();
-    let again = run(in_token().arg("token-key").args(token).args(pin).args(["--key", id]), "");
-    assert_eq!(again.unwrap(), made);
-    let mut keys = house.keys();
-    keys[1] = key.to_owned();
-    let taproot = house.print_descriptor("p2tr", keys.clone(), &[]);
-    let text = house.print_descriptor("p2wsh", keys, &[]);
-    assert!(text.contains(key) && taproot.contains(key));
-    let elsewhere = house.node.new_address();
-    fs::write(&house.descriptor, text).unwrap();
-    assert_ne!(house.address(0), house.address(1), "the others derive");
-    let txid = house.node.fund(&house.address(0), 100_000_000);
-    house.node.mine(1);
-    let given = house.folder.path().join("psbt");
-    let first = house.folder.path().join("one");
-    fs::write(&given, propose(&house, &txid, &elsewhere).as_slice()).unwrap();
-    let sign = |descriptor: &std::path::Path, out: &std::path::Path, typed: &str| {
-        let mut program = in_token();
-        program.arg("sign").args(token).args(pin).args(["--key", id]).args(NETWORK);
-        program.arg("--descriptor").arg(descriptor).arg("--psbt").arg(&given);
-        run(program.arg("--out").arg(out), typed)
-    };
-    let schnorr = house.folder.path().join("taproot");
-    fs::write(&schnorr, taproot).unwrap();
-    let refused = sign(&schnorr, &first, HALF).unwrap_err();
-    assert!(refused.contains("BIP 340"), "{refused}");
-    let typed = with_fee(&sign(&house.descriptor, &first, HALF).unwrap_err(), HALF);
-    sign(&house.descriptor, &first, &typed).unwrap();
-    let second = house.folder.path().join("two");
-    house.cosigners[2].sign(&house, &first, &second, &typed).unwrap();
-    let raw = house.combine(&[&second]).unwrap().trim().to_owned();
-    house.broadcast(&raw, &elsewhere);
-    // The cosigner that the HSM replaced isn't needed.
-    house.cosigners.swap(0, 1);
-    let out = house.folder.path().join("three");
-    let refused = house.cosigners[0].sign(&house, &given, &out, &typed).unwrap_err();
-    assert!(refused.contains("not a cosigner"), "{refused}");
 }
 
 /// Sends half a coin elsewhere, from a UTXO of one coin.

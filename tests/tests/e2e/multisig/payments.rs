@@ -165,7 +165,7 @@ fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
     let path = format!("/transactions/{transfer}");
     let client = house.desk.initiator();
     let story = client.wait(&path, TIMEOUT, |story| {
-        story["waiting"].as_str().is_some_and(|why| why.contains("oslo, zurich"))
+        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("oslo, zurich"))
     });
     let signed = |story: &Value| {
         let cosigners = story["cosigners"].as_array().unwrap().iter();
@@ -198,7 +198,7 @@ fn a_cosigner_without_a_network_completes_a_p2tr_payment() {
     let (next, proposal) = house.desk.ask(&payment(&house, &custody, amount / 4));
     house.desk.approve(&proposal);
     client.wait(&format!("/transactions/{next}"), TIMEOUT, |story| {
-        story["waiting"].as_str().is_some_and(|why| why.contains("1 of 2 cosigners"))
+        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("1 of 2 cosigners"))
     });
     let foreign = psbt(&house, &["import", &next, back.to_str().unwrap()]).unwrap_err();
     assert!(foreign.contains("another transaction"), "{foreign}");
@@ -223,7 +223,7 @@ fn seven_of_ten_keys_of_three_kinds_pay_from_a_p2wsh_wallet() {
     let (transfer, proposal) = house.desk.ask(&payment(&house, &custody, amount));
     house.desk.approve(&proposal);
     house.desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |story| {
-        story["waiting"].as_str().is_some_and(|why| why.contains("3 of 7 cosigners"))
+        story["transaction"]["waiting"].as_str().is_some_and(|why| why.contains("3 of 7 cosigners"))
     });
     let mut psbt_file = folder.path().join("out");
     psbt(&house, &["export", &transfer, psbt_file.to_str().unwrap()]).unwrap();
@@ -328,7 +328,9 @@ impl Bench<'_> {
         let (transfer, proposal) = house.desk.ask(&payment(house, custody, amount));
         house.desk.approve(&proposal);
         house.desk.initiator().wait(&format!("/transactions/{transfer}"), TIMEOUT, |story| {
-            story["waiting"].as_str().is_some_and(|why| why.contains("1 of 2 cosigners"))
+            story["transaction"]["waiting"]
+                .as_str()
+                .is_some_and(|why| why.contains("1 of 2 cosigners"))
         });
         let (out, back) = self.files(name);
         psbt(house, &["export", &transfer, out.to_str().unwrap()]).unwrap();
@@ -372,7 +374,9 @@ fn abandon(house: &Deployment, transfer: &str) {
     house.desk.approve(&text(&answer, "proposal"));
     client.wait(&path, TIMEOUT, |story| {
         kinds(story).any(|kind| kind == "transfer.return-authorised")
-            && story["waiting"].as_str().is_some_and(|why| why.contains("1 of 2 cosigners"))
+            && story["transaction"]["waiting"]
+                .as_str()
+                .is_some_and(|why| why.contains("1 of 2 cosigners"))
     });
 }
 

@@ -9,7 +9,8 @@ use strongroom_chains::SignedTx;
 use strongroom_chains::bitcoin::Quote;
 use strongroom_domain::{Address, Amount, Tokens};
 use strongroom_node_clients::{
-    ChainNode as _, Held, Items, NodeError, RejectionReason, Submission, TransactionStatus,
+    ChainNode as _, Held, Items, NodeError, RejectionReason, ScanScope, Submission,
+    TransactionStatus,
 };
 use strongroom_tests::regtest::{
     BITCOIN, BitcoinRegtest, CASH, CashNode, Core, LITECOIN, start_bitcoin,
@@ -109,7 +110,16 @@ async fn a_utxo_is_found_until_a_block_spends_it() {
             let items = Items::new();
             let holdings = match client.look_up(&outpoints).await.unwrap() {
                 Some(holdings) => holdings,
-                None => client.holdings(&ours, &tokens, &items, tip.height).await.unwrap().unwrap(),
+                None => client
+                    .holdings(ScanScope {
+                        addresses: &ours,
+                        tokens: &tokens,
+                        items: &items,
+                        height: tip.height,
+                    })
+                    .await
+                    .unwrap()
+                    .unwrap(),
             };
             assert_eq!(holdings.at, tip);
             holdings.held
@@ -304,7 +314,6 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
         let client = strongroom_node_clients::BitcoinNode::new(endpoint, other.chain()).unwrap();
         let signed = SignedTx { raw: vec![1].into(), id: nobodys("01") };
         let refusals = [
-            client.check_chain().await.unwrap_err(),
             client.tip().await.unwrap_err(),
             client.fee_rate(6).await.unwrap_err(),
             client.submit(&signed, 0).await.unwrap_err(),

@@ -1,43 +1,17 @@
 //! What Bitcoin Cash has in contrast to Bitcoin: signatures with FORKID, CashTokens, and txids that
 //! depend on signatures.
 
-use bitcoin::hashes::{Hash as _, sha256d};
 use bitcoin::key::Keypair;
-use bitcoin::script::PushBytesBuf;
-use bitcoin::secp256k1::{Message, Secp256k1};
-use bitcoin::sighash::{EcdsaSighashType, SighashCache};
-use bitcoin::{PublicKey, ScriptBuf, Transaction, TxOut};
+use bitcoin::{PublicKey, ScriptBuf};
 use strongroom_domain::wallet::{OutPoint, SingleUse};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
-use strongroom_node_clients::{ChainNode, Items, RejectionReason, Submission};
-use strongroom_tests::regtest::{BitcoinRegtest, CashNode};
+use strongroom_node_clients::{ChainNode, Items, RejectionReason, ScanScope, Submission};
+use strongroom_tests::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE, CashNode};
 
 use super::taproot::Spender;
 
-/// `SIGHASH_ALL | SIGHASH_FORKID`, as most wallets sign.
-const HASH_TYPE: u8 = 0x41;
-
 pub(super) fn script(key: &Keypair) -> ScriptBuf {
     ScriptBuf::new_p2pkh(&PublicKey::new(key.public_key()).pubkey_hash())
-}
-
-/// The script of a transaction's only input, which spends this output: BIP 143 with another hash
-/// type.
-pub(super) fn sign(key: &Keypair, transaction: &Transaction, spent: &TxOut) -> ScriptBuf {
-    let mut message = Vec::<u8>::new();
-    let own = &spent.script_pubkey;
-    SighashCache::new(transaction)
-        .segwit_v0_encode_signing_data_to(&mut message, 0, own, spent.value, EcdsaSighashType::All)
-        .unwrap();
-    let last = message.len() - 4;
-    message[last] = HASH_TYPE;
-    let message = Message::from_digest(sha256d::Hash::hash(&message).to_byte_array());
-    let signature = Secp256k1::signing_only().sign_ecdsa(&message, &key.secret_key());
-    let mut signature = signature.serialize_der().to_vec();
-    signature.push(HASH_TYPE);
-    let signature = PushBytesBuf::try_from(signature).unwrap();
-    let key = PublicKey::new(key.public_key());
-    ScriptBuf::builder().push_slice(signature).push_key(&key).into_script()
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -51,7 +25,7 @@ async fn a_signature_without_forkid_is_rejected() {
     // The input's script follows the version (4 bytes), a count (1), the outpoint (36) and a length
     // (1). The hash type is the last byte of the first push.
     let at = 42 + usize::from(bad.raw.0[42]);
-    assert_eq!(std::mem::replace(&mut bad.raw.0[at], 0x01), HASH_TYPE);
+    assert_eq!(std::mem::replace(&mut bad.raw.0[at], 0x01), CASH_HASH_TYPE);
     let answer = client.submit(&bad, 0).await.unwrap();
     let Submission::Rejected(rejection) = answer else { panic!("{answer:?}") };
     assert_eq!(rejection.reason, RejectionReason::Invalid, "{}", rejection.message);
@@ -80,10 +54,41 @@ async fn outputs_with_cashtokens_are_ignored() {
     let [arrival] = arrivals.as_slice() else { panic!("{arrivals:?}") };
     assert_eq!((&arrival.place, arrival.amount), (&format!("{paid}:0"), Amount::new(20_000)));
     let items = Items::new();
-    let holdings = client.holdings(&[ours], &tokens, &items, tip.height).await.unwrap().unwrap();
+    let holdings = client
+        .holdings(ScanScope {
+            addresses: &[ours],
+            tokens: &tokens,
+            items: &items,
+            height: tip.height,
+        })
+        .await
+        .unwrap()
+        .unwrap();
     assert_eq!(holdings.at, tip);
     let [held] = holdings.held.as_slice() else { panic!("{holdings:?}") };
     assert_eq!(held.outpoint, Some(OutPoint { txid: paid.into(), vout: 0 }));
+}
+
+/// bchd's JSON shows such an output as plain coins.
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "needs bchd, which takes minutes to build: make test-all"]
+async fn cashtokens_are_ignored_in_the_blocks_of_bchd() {
+    let node = Btcd::bchd();
+    let client = node.client();
+    let address = node.network().address(&Spender::on(&node, 20).script());
+    node.fund_with_tokens(&address, 10_000);
+    node.fund(&address, 20_000);
+    node.mine(1);
+    let ours: Address = address.parse().unwrap();
+    let tokens = Tokens::default();
+    let mut amounts = Vec::new();
+    for height in 1..=node.height() {
+        let mut is_ours = |to: &Address| *to == ours;
+        let block =
+            ChainNode::block(&client, height, &tokens, &mut is_ours).await.unwrap().unwrap();
+        amounts.extend(block.arrivals.iter().map(|arrival| arrival.amount));
+    }
+    assert_eq!(amounts, [Amount::new(20_000)]);
 }
 
 /// Signers can sign twice, but only one of the two txids can be on the chain.

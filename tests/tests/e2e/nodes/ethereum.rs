@@ -2,8 +2,7 @@
 
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
-use strongroom_domain::{Address, Amount, Network, Token};
-use strongroom_node_clients::ethereum::StateAt;
+use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
 use strongroom_node_clients::{
     ChainNode, EthereumNode, NodeError, RejectionReason, Submission, TransactionStatus,
 };
@@ -41,7 +40,7 @@ async fn a_token_that_keeps_shares_is_recognised() {
     let coin = account(&node.deploy(COIN));
     for (contract, is_refused) in [(shares, true), (coin, false)] {
         let id = format!("erc20:{contract}").parse().unwrap();
-        let token = Token { id, decimals: 18, least_sweep: Amount::new(1), closed: false };
+        let token = Token { id, decimals: 18, min_sweep: Amount::new(1), closed: false };
         let why = ChainNode::why_unsupported(&client, &token).await.unwrap();
         assert_eq!(why.is_some(), is_refused, "{contract}: {why:?}");
     }
@@ -57,34 +56,32 @@ async fn a_deposit_is_seen_exactly_and_its_confirmations_are_counted() {
     let txid = id(&node.fund(&receiver.to_string(), wei));
     let status = async || client.transaction_status(&txid).await.unwrap();
     assert_eq!(status().await, TransactionStatus::InMempool);
-    assert_eq!(client.receipt(&txid).await.unwrap(), None);
-    assert_eq!(client.account_nonce(&node.account(0), StateAt::Latest).await.unwrap(), 0);
-    assert_eq!(client.account_nonce(&node.account(0), StateAt::Pending).await.unwrap(), 1);
+    let sender = node.account(0);
+    let is_spent = async |height| {
+        client.is_spent(&sender, &Spends::AccountNonce(0), height).await.unwrap().is_some()
+    };
+    assert!(!is_spent(client.tip().await.unwrap().height).await);
     node.mine(1);
 
     let tip = client.tip().await.unwrap();
-    let block = client.block(tip.height).await.unwrap().unwrap();
-    assert_eq!((block.height, &block.hash), (tip.height, &tip.hash));
-    assert_eq!(Some(block.previous), client.block_hash(tip.height - 1).await.unwrap());
-    let [deposit] = block.transactions.as_slice() else { panic!("one transaction") };
-    assert_eq!((&deposit.id, deposit.value), (&txid, wei));
-    assert_eq!(deposit.to.as_ref(), Some(&receiver));
-    assert_eq!((&deposit.from, deposit.account_nonce), (&node.account(0), 0));
-    assert_eq!(client.balance(&receiver, StateAt::Latest).await.unwrap(), wei);
-    let receipt = client.receipt(&txid).await.unwrap().unwrap();
-    assert!(receipt.succeeded);
-    assert_eq!((receipt.gas_used, &receipt.at), (21_000, &tip));
-    assert_eq!(receipt.fee, 21_000 * receipt.effective_gas_price);
-    assert_eq!(
-        client.balance(&node.account(0), StateAt::Latest).await.unwrap(),
-        10_000 * ETHER - wei - receipt.fee
-    );
+    assert!(is_spent(tip.height).await);
+    let tokens = Tokens::default();
+    let mut is_ours = |address: &Address| *address == receiver;
+    let block = client.block(tip.height, &tokens, &mut is_ours).await.unwrap().unwrap();
+    assert_eq!(block.at, tip);
+    assert_eq!(block.previous, client.block_hash(tip.height - 1).await.unwrap());
+    let [deposit] = block.arrivals.as_slice() else { panic!("one payment") };
+    assert_eq!((&deposit.place, deposit.amount), (&txid, Amount::new(wei)));
+    assert_eq!((&deposit.to, &deposit.senders), (&receiver, &Some([sender.clone()].into())));
+    assert_eq!(client.balance(&receiver, tip.height).await.unwrap(), wei);
+    let fee = 10_000 * ETHER - wei - client.balance(&sender, tip.height).await.unwrap();
+    assert!(fee > 0 && fee.is_multiple_of(21_000), "{fee}");
     for confirmations in 1..4 {
         let status = status().await;
         let TransactionStatus::InBlock(inclusion) = status else { panic!("{status:?}") };
         assert_eq!(inclusion.confirmations, confirmations);
         assert_eq!(inclusion.at, tip);
-        assert_eq!(inclusion.cost, Some(Amount::new(receipt.fee)));
+        assert_eq!(inclusion.cost, Some(Amount::new(fee)));
         assert!(inclusion.succeeded);
         node.mine(1);
     }
@@ -145,7 +142,8 @@ async fn a_reverted_transaction_is_included_but_did_not_succeed() {
     node.mine(1);
     let status = client.transaction_status(&txid).await.unwrap();
     assert!(matches!(&status, TransactionStatus::InBlock(at) if !at.succeeded), "{status:?}");
-    assert_eq!(client.balance(&account(contract), StateAt::Latest).await.unwrap(), 0);
+    let height = client.tip().await.unwrap().height;
+    assert_eq!(client.balance(&account(contract), height).await.unwrap(), 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -166,7 +164,6 @@ async fn a_reorganisation_takes_its_transactions_away() {
     assert_ne!(client.block_hash(4).await.unwrap(), before);
     assert_eq!(client.block_hash(7).await.unwrap(), None, "above the tip");
     assert_eq!(client.transaction_status(&txid).await.unwrap(), TransactionStatus::Unknown);
-    assert_eq!(client.receipt(&txid).await.unwrap(), None);
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -190,11 +187,7 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
     let node = Anvil::start();
     let client = EthereumNode::new(node.endpoint(), Chain::of(Network::ETHEREUM).unwrap()).unwrap();
     let signed = SignedTx { raw: vec![1].into(), id: "01".repeat(32) };
-    for refusal in [
-        client.check_chain().await.unwrap_err(),
-        client.tip().await.unwrap_err(),
-        client.submit(&signed).await.unwrap_err(),
-    ] {
+    for refusal in [client.tip().await.unwrap_err(), client.submit(&signed).await.unwrap_err()] {
         let NodeError::WrongChain { expected, actual, .. } = refusal else { panic!("{refusal:?}") };
         assert_eq!((expected.as_str(), actual.as_str()), ("1", "31337"));
     }

@@ -76,7 +76,8 @@ impl Spender {
             output: vec![TxOut { value: Amount::from_sat(value), script_pubkey: to.clone() }],
         };
         if self.is_on_cash {
-            transaction.input[0].script_sig = cash::sign(&self.keypair, &transaction, &coin.output);
+            transaction.input[0].script_sig =
+                strongroom_tests::regtest::sign_cash(&self.keypair, &transaction, 0, &coin.output);
             return Spend(transaction);
         }
         let hash = SighashCache::new(&transaction)

@@ -219,7 +219,9 @@ fn settle_sooner(strongroom: &Deployment, networks: &[Network]) {
         policy["settled_after"][network.name()] = json!(SETTLED_AFTER);
     }
     strongroom.desk.enact(policy);
-    strongroom.server.set_pace("look_every_ms = 200\nwatch_every_ms = 1000\nfees_for_ms = 200");
+    strongroom
+        .server
+        .set_pace("block_poll_ms = 200\ntransaction_poll_ms = 1000\nfee_cache_ms = 200");
 }
 
 fn honest_deposits_wait(strongroom: &Deployment, rows: &[NetworkRow]) {

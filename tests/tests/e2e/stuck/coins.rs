@@ -33,14 +33,14 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     let transfer = desk.pay(CHEAP);
     let first = desk.attempt(&transfer, 1, "broadcast_at");
     desk.waits_for(&transfer, "fee cap");
-    assert_eq!(pool(&desk), [text(&first, "transaction_id")]);
+    assert_eq!(pool(&desk), [text(&first, "txid")]);
     desk.raise(&transfer, RAISED);
     let second = desk.attempt(&transfer, 2, "broadcast_at");
-    assert_eq!(pool(&desk), [text(&second, "transaction_id")], "the node has replaced it");
+    assert_eq!(pool(&desk), [text(&second, "txid")], "the node has replaced it");
     assert!(fee_of(&first) <= CHEAP && fee_of(&second) > fee_of(&first));
     desk.mine();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["transaction_id"], second["transaction_id"]);
+    assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert_eq!(fee(&story), fee_of(&second));
 
     // The server is killed after the replacement is recorded, before a signer has read it.
@@ -72,7 +72,7 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     desk.strongroom.server.start();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
     desk.signers("CONT");
-    assert_eq!(story["transaction"]["transaction_id"], first["transaction_id"]);
+    assert_eq!(story["transaction"]["txid"], first["txid"]);
     assert_eq!(fee(&story), fee_of(&first));
 
     // The payment is abandoned: a quorum approves it, and another transaction makes it impossible.
@@ -82,7 +82,7 @@ fn a_cheap_payment_is_replaced_or_cancelled() {
     desk.abandon(&transfer);
     let cancelled = desk.attempt(&transfer, 2, "broadcast_at");
     assert_eq!(cancelled["purpose"], "cancellation");
-    assert_eq!(pool(&desk), [text(&cancelled, "transaction_id")]);
+    assert_eq!(pool(&desk), [text(&cancelled, "txid")]);
     assert!(fee_of(&cancelled) > fee_of(&paid));
     desk.mine_until_settled();
     let story = desk.strongroom.desk.wait_for(&transfer, &["abandoned"]);
@@ -105,8 +105,8 @@ fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
     desk.attempt(&transfer, 2, "signed_at");
     let child = desk.attempt(&transfer, 3, "broadcast_at");
     assert_eq!(child["purpose"], "child");
-    let parent = text(&first, "transaction_id");
-    let child_id = text(&child, "transaction_id");
+    let parent = text(&first, "txid");
+    let child_id = text(&child, "txid");
     let mut there = pool(&desk);
     there.sort();
     let mut expected = vec![parent.clone(), child_id];
@@ -114,7 +114,7 @@ fn if_the_node_refuses_replacements_a_child_pays_the_fee() {
     assert_eq!(there, expected);
     desk.mine();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["transaction_id"], parent.as_str());
+    assert_eq!(story["transaction"]["txid"], parent.as_str());
     assert_eq!(fee(&story), fee_of(&first) + fee_of(&child), "for both together");
     desk.audit();
 }

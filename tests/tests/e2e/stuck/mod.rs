@@ -33,7 +33,7 @@ impl Desk {
         // From here on the server asks the node very often and doesn't wait.
         strongroom.server.kill();
         strongroom.server.set_pace(
-            "look_every_ms = 100\nstuck_after_ms = 300\nwatch_every_ms = 200\nfees_for_ms = 100",
+            "block_poll_ms = 100\nstuck_after_ms = 300\ntransaction_poll_ms = 200\nfee_cache_ms = 100",
         );
         strongroom.server.start();
         Self { strongroom, custody, destinations }
@@ -65,7 +65,9 @@ impl Desk {
     }
 
     fn waits_for(&self, transfer: &str, words: &str) {
-        self.story(transfer, |story| story["waiting"].as_str().is_some_and(|w| w.contains(words)));
+        self.story(transfer, |story| {
+            story["transaction"]["waiting"].as_str().is_some_and(|w| w.contains(words))
+        });
     }
 
     fn propose(&self, transfer: &str, remedy: &Value) -> String {

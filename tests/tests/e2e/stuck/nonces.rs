@@ -31,7 +31,7 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     // The node drops the transaction, and the server submits it again.
     let transfer = desk.pay(cap);
     let first = desk.attempt(&transfer, 1, "broadcast_at");
-    let id = text(&first, "transaction_id");
+    let id = text(&first, "txid");
     let node = &desk.strongroom.networks.ethereum;
     node.must("anvil_dropTransaction", json!([format!("0x{id}")]));
     has(&desk, &id);
@@ -40,10 +40,10 @@ fn a_dropped_payment_is_sent_again_and_a_cheap_one_is_replaced() {
     let base = format!("{:#x}", 20 * GWEI);
     desk.strongroom.networks.ethereum.must("anvil_setNextBlockBaseFeePerGas", json!([base]));
     let second = desk.attempt(&transfer, 2, "broadcast_at");
-    has(&desk, &text(&second, "transaction_id"));
+    has(&desk, &text(&second, "txid"));
     desk.mine();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["transaction_id"], second["transaction_id"]);
+    assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee(&story) <= text(&second, "fee").parse().unwrap());
 
     // Abandoned: a transaction of 0 to the wallet itself uses the same nonce.
@@ -110,13 +110,13 @@ fn a_payment_undone_by_a_reorganisation_is_sent_again() {
     let undone = desk.strongroom.desk.wait_for(&transfer, &["broadcast"]);
     assert_eq!(undone["transaction"]["paid"], Value::Null);
     desk.alarms("a reorganisation has undone the transfer");
-    has(&desk, &text(&sent, "transaction_id"));
+    has(&desk, &text(&sent, "txid"));
     let available = desk.strongroom.desk.available(&desk.custody.account);
     assert_eq!(available, left, "the client stays debited");
 
     desk.mine();
     let again = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(again["transaction"]["transaction_id"], story["transaction"]["transaction_id"]);
+    assert_eq!(again["transaction"]["txid"], story["transaction"]["txid"]);
     assert_ne!(again["transaction"]["block_hash"], story["transaction"]["block_hash"]);
     desk.audit();
 }

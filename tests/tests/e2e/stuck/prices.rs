@@ -43,7 +43,7 @@ fn a_starknet_payment_is_made_again_with_a_higher_fee() {
     let second = desk.attempt(&transfer, 2, "broadcast_at");
     desk.mine();
     let story = desk.strongroom.desk.wait_for(&transfer, &["confirmed"]);
-    assert_eq!(story["transaction"]["transaction_id"], second["transaction_id"]);
+    assert_eq!(story["transaction"]["txid"], second["txid"]);
     assert!(fee(&story) <= text(&second, "fee").parse().unwrap());
     assert_eq!(received(&desk, 3), amount / 10, "paid once");
 

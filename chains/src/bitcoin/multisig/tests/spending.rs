@@ -6,7 +6,7 @@ use crate::{
     Messages as _,
     bitcoin::{
         Bitcoin, Destination, Plan,
-        multisig::{MultisigBuildError, Output, OutputKind, Partial, UnsignedTx, build},
+        multisig::{Output, OutputKind, Partial, UnsignedTx, build},
         tests::{intent, sats},
     },
 };
@@ -177,7 +177,7 @@ fn the_estimated_weight_of_an_input_is_never_too_low() {
 }
 
 /// Pays the whole wallet, less the fee, to one destination.
-fn everything(wallet: &TestWallet) -> Result<UnsignedTx, MultisigBuildError> {
+fn everything(wallet: &TestWallet) -> Result<UnsignedTx, crate::bitcoin::BuildError> {
     let paid = wallet.coins.iter().map(|coin| coin.amount.units()).sum::<u128>() - 1_000;
     let plan = Plan { inputs: wallet.coins.clone(), change: None, fee: sats(1_000) };
     let to = Destination::P2wpkh([9; 20]).address(wallet.chain).unwrap();
@@ -199,7 +199,7 @@ fn previous_transactions_of_spent_utxos_must_fit_into_the_log() {
     assert!(UnsignedTx::parse(wallet.chain, five.to_bytes().as_slice()).is_ok());
     wallet.fund_from(AddressPath { branch: Branch::Deposit, index: 5 }, 100_000, 99_000);
     let error = everything(&wallet).unwrap_err();
-    assert!(matches!(error, MultisigBuildError::TooLarge { coins: 6, .. }), "{error}");
+    assert!(matches!(error, crate::bitcoin::BuildError::TooLarge { coins: 6, .. }), "{error}");
 }
 
 #[test]

@@ -57,7 +57,7 @@ pub(crate) fn stock(data: &Path) -> Stock {
 }
 
 async fn tell(bus: &Bus, command: Command) {
-    bus.execute(Request::new(command, Actor::Saga)).await.unwrap();
+    bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
 }
 
 async fn make_key(bus: &Bus, protocol: Protocol) -> KeyId {

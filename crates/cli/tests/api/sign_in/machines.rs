@@ -95,7 +95,7 @@ async fn a_machine_signs_each_request_once_with_its_body() {
     let me = send(&browser, &signed).await.good();
     assert_eq!((&me["via"], &me["person"]), (&json!("machine"), &json!(ID)));
     // The same bytes again.
-    send(&browser, &signed).await.is_problem(401, "request-signature");
+    send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     let body = json!({ "asset": "litecoin-regtest/ltc" });
     let mut open = sign(&browser, &clock, &key, ACCOUNTS, body, "nonce-0000000002");
     let reply = send(&browser, &open).await;
@@ -103,19 +103,19 @@ async fn a_machine_signs_each_request_once_with_its_body() {
     // The body or the Idempotency-Key was changed on the way, or the body isn't signed.
     let mut changed = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000003");
     changed.body = json!({ "asset": "litecoin-regtest/ltc", "client": ID });
-    send(&browser, &changed).await.is_problem(401, "request-signature");
+    send(&browser, &changed).await.is_problem(401, "request-signature-invalid");
     let mut other = sign(&browser, &clock, &key, ACCOUNTS, open.body.clone(), "nonce-0000000004");
     other.headers[1].1 = "another".to_owned();
-    send(&browser, &other).await.is_problem(401, "request-signature");
+    send(&browser, &other).await.is_problem(401, "request-signature-invalid");
     let mut added =
         sign(&browser, &clock, &key, ("GET", ACCOUNTS.1), Value::Null, "nonce-0000000005");
     added.body = open.body.take();
-    send(&browser, &added).await.is_problem(401, "request-signature");
+    send(&browser, &added).await.is_problem(401, "request-signature-invalid");
     let stranger = sign(&browser, &clock, &seeded(78), ME, Value::Null, "nonce-0000000006");
-    send(&browser, &stranger).await.is_problem(401, "request-signature");
+    send(&browser, &stranger).await.is_problem(401, "request-signature-invalid");
     let expired = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000007");
     clock.pass(31);
-    send(&browser, &expired).await.is_problem(401, "request-signature");
+    send(&browser, &expired).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }
 
@@ -172,7 +172,7 @@ async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
     let key = seeded(SEED);
     let signed = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000001");
     browser.address = "198.51.100.9";
-    send(&browser, &signed).await.is_problem(401, "request-signature");
+    send(&browser, &signed).await.is_problem(401, "request-signature-invalid");
     browser.address = "192.0.2.200";
     send(&browser, &signed).await.good();
     let body = json!({ "asset": "litecoin-regtest/ltc" });
@@ -184,7 +184,7 @@ async fn a_machine_is_limited_to_its_networks_scopes_and_lifetime() {
     assert_eq!(send(&browser, &step_up).await.status, 403);
     clock.pass(3601);
     let late = sign(&browser, &clock, &key, ME, Value::Null, "nonce-0000000004");
-    send(&browser, &late).await.is_problem(401, "request-signature");
+    send(&browser, &late).await.is_problem(401, "request-signature-invalid");
     server.stop().await;
 }
 

@@ -376,10 +376,10 @@ fn keep_alive_replaces_dead_sessions() {
         // As if the HSM had closed all sessions and the login while they were idle.
         token.module.clone().finalize().unwrap();
         token.keep_alive().unwrap();
-        assert_eq!(token.connection.read().unwrap().generation, 1);
+        assert_eq!(token.connection.read().unwrap().generation, 2);
         // The signature needed no other connection.
         assert_signs(&token, &key);
-        assert_eq!(token.connection.read().unwrap().generation, 1);
+        assert_eq!(token.connection.read().unwrap().generation, 2);
     });
 }
 
@@ -393,7 +393,7 @@ fn a_token_that_is_missing_at_the_start_is_found_later() {
         let away = home.join("away");
         fs::rename(&there, &away).unwrap();
         let (token, problem) = Token::attach(settings(home)).unwrap();
-        assert!(matches!(problem, Some(TokenError::NoToken { .. })), "{problem:?}");
+        super::assert_no_token(&problem.unwrap());
         for _ in 0..2 {
             let refusal = token.sign(&key, &[1; 32]);
             assert!(matches!(refusal, Err(TokenError::TokenUnavailable { .. })), "{refusal:?}");

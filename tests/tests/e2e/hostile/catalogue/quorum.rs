@@ -10,7 +10,7 @@ use super::{Case, Group, group};
 pub(super) const GROUPS: &[Group] = &[
     group! { "answer", "Answers that no approver gave":
         "answer-approval-with-strangers-signature" => Stops(ApprovalSignature), "an approval with a stranger's signature";
-        "answer-approval-counted-twice" => Stops(ApproverSpoke), "an approval counted twice";
+        "answer-approval-counted-twice" => Stops(AlreadyAnswered), "an approval counted twice";
         "answer-approval-under-unknown-key" => Stops(ApprovalKeyUnknown), "an approval under an unknown key";
         "answer-approval-from-outside-group" => Stops(ApproverNotInGroup), "an approval from outside the group";
         "answer-makers-own-approval" => Stops(MakerChecker), "the maker's own approval";
@@ -127,7 +127,7 @@ pub(super) const GROUPS: &[Group] = &[
         "compliance-answers-in-advance" => Stops(ClearanceInvalid), "a clearance dated tomorrow";
         "compliance-withholds-deposit" => Stops(LogUnlawful), "a client's deposit that it sends elsewhere, without officers";
         "compliance-forges-clients-signature" => Stops(ClearanceInvalid), "a client's signature for an address, which it made up";
-        "compliance-gives-higher-class" => Stops(ClientStanding), "a new client with a higher class than the lowest";
+        "compliance-gives-higher-class" => Stops(ClientStatus), "a new client with a higher class than the lowest";
         "compliance-empties-list" => Stops(ListInvalid), "a sanctions list without entries, accepted by no officer";
         "compliance-answers-after-its-removal" => Refused(ClearanceMissing), "a payment that it cleared before people removed it";
     },

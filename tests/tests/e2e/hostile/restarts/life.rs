@@ -109,7 +109,7 @@ fn rotate_away(world: &mut World, successor: &Custody) {
     let to = requested.intent.destination.clone();
     world.forge.run(Command::RequestMove(requested));
     let attempt = old.attempt(bytes(&old, &coin, &to), FEE);
-    let spends = Spends::Coins(vec![coin.outpoint]);
+    let spends = Spends::Utxos(vec![coin.outpoint]);
     world.forge.run(Command::AuthoriseAttempt { transfer, attempt, spends });
 }
 
@@ -181,7 +181,7 @@ impl Reader<'_> {
         orders.push(Order::Extend { entries: self.read()[..1].to_vec(), signed_head: None });
         let answer = |order| match link.ask(&order) {
             Reply::Refused(refusal) => format!("refused: {}", refusal.rule),
-            Reply::Spoke { .. } => "began".to_owned(),
+            Reply::Stepped { .. } => "began".to_owned(),
             Reply::Status { head, .. } => format!("at {}", head.position),
             other => panic!("{other:?}"),
         };

@@ -95,10 +95,10 @@ fn keep_exchange(order: &Order, reply: &Reply) {
     };
     // The kinds of longer messages are also covered by short ones.
     if request.len() < LONG {
-        keep(&format!("order-{}", kind(&request, "ask")), &request);
+        keep(&format!("order-{}", kind(&request, "order")), &request);
     }
     if answer.len() < LONG {
-        keep(&format!("reply-{}", kind(&answer, "answer")), &answer);
+        keep(&format!("reply-{}", kind(&answer, "reply")), &answer);
     }
 }
 
@@ -157,7 +157,7 @@ impl World {
                 Order::Step { work, session: session.clone(), round, broadcasts, private_messages };
             let here = strike.filter(|strike| strike.victim == place && strike.round == round);
             match self.ask_struck(signer, &order, here.map(|strike| strike.moment)) {
-                Reply::Spoke { message, private_messages } => {
+                Reply::Stepped { message, private_messages } => {
                     after.broadcasts.push(SignerBroadcast { signer: self.id(signer), message });
                     after.private_messages.extend(private_messages);
                 }

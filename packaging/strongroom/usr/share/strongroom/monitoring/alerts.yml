@@ -42,7 +42,7 @@ groups:
           summary: 'The node of {{ $labels.network }} has no new block, so nothing confirms.'
           action: Look whether the node has lost its peers.
       - alert: StrongroomFailsRequests
-        expr: sum(rate(strongroom_http_answers_total{status=~"5.."}[5m])) / sum(rate(strongroom_http_answers_total[5m])) > 0.1
+        expr: sum(rate(strongroom_http_responses_total{status=~"5.."}[5m])) / sum(rate(strongroom_http_responses_total[5m])) > 0.1
         for: 10m
         labels: {severity: page}
         annotations:

@@ -1,0 +1,22 @@
+//! Converts outputs to what the log calls them. Transactions have addresses as bytes, and name tokens by their minting
+//! policy.
+
+use super::{Chain, address, token::asset_of, transaction::Output};
+use crate::{Context, TransactionError, family::bad};
+use strongroom_domain::{Address, Amount, Sums};
+
+/// What an output has of each token of the policy. Refuses other tokens.
+pub(super) fn tokens(context: &Context<'_>, output: &Output) -> Result<Sums, TransactionError> {
+    let sums = output.tokens.iter().map(|(unit, amount)| {
+        let asset = asset_of(context.tokens, context.holding.network, unit)?;
+        Ok::<_, TransactionError>((asset, Amount::new((*amount).into())))
+    });
+    sums.collect()
+}
+
+/// The address of an output, if it is one of this network.
+pub(super) fn payee(chain: &Chain, output: &Output) -> Result<Address, TransactionError> {
+    let address = address::spell(chain, &output.to).map_err(bad)?;
+    address::parse(chain.network, address.as_str()).map_err(bad)?;
+    Ok(address)
+}

@@ -1,0 +1,36 @@
+//! Reads from the log's state what several jobs need.
+
+use strongroom_domain::{
+    KeyId, Network, Refusal, Rule, SignerId, State, WalletId, check_trusted,
+    key::{ActiveKey, Key},
+    wallet::Holding,
+};
+
+pub(crate) fn holding(state: &State, wallet: WalletId) -> Result<&Holding, Refusal> {
+    let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet");
+    state.wallets.get(&wallet).ok_or_else(unknown)?.holding()
+}
+
+pub(crate) fn key(state: &State, key: KeyId) -> Result<&Key, Refusal> {
+    state.keys.get(&key).ok_or_else(|| Refusal::new(Rule::KeyState, "there is no such key"))
+}
+
+/// Returns the key if it may be used, because it is not quarantined, and its [`trusted_holders`].
+pub(crate) fn key_and_holders(
+    state: &State,
+    id: KeyId,
+) -> Result<(ActiveKey, Vec<SignerId>), Refusal> {
+    let key = key(state, id)?.active()?;
+    Ok((key.clone(), trusted_holders(state, key)))
+}
+
+/// Returns the key's holders that no officer has quarantined.
+pub fn trusted_holders(state: &State, key: &ActiveKey) -> Vec<SignerId> {
+    let is_trusted = |id: &SignerId| check_trusted(state, [id]).is_ok();
+    key.signers().into_iter().filter(is_trusted).collect()
+}
+
+/// The confirmations that the policy demands. Without a number there, nothing is ever final on the network.
+pub(crate) fn confirmations(state: &State, network: Network) -> Option<u32> {
+    state.charter.in_force().ok()?.policy.confirmations.get(&network).copied()
+}

@@ -1,0 +1,74 @@
+//! `strongroom signer`: quarantines signers, and proposes to release, enrol or retire them.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::Result;
+use clap::Subcommand;
+use serde_json::{Value, json};
+use strongroom_domain::SignerId;
+
+use crate::{Say, UserConfigFile, cant_read, read_json};
+
+#[derive(Subcommand)]
+pub enum SignerCommand {
+    /// Quarantine a signer: no other signer works with it any more. Officers can do this alone.
+    Quarantine {
+        /// The signer's id.
+        signer: SignerId,
+        /// The reason. Don't name people: nobody can delete it from the log.
+        #[arg(long)]
+        reason: String,
+    },
+    /// Propose to release a quarantined signer.
+    Release {
+        /// The signer's id.
+        signer: SignerId,
+    },
+    /// Propose a new signer.
+    Enrol {
+        /// The signer's card, or the enrolment that a signer without a network shows.
+        enrolment: PathBuf,
+    },
+    /// Propose to retire a signer that holds no keys.
+    Retire {
+        /// The signer's id.
+        signer: SignerId,
+    },
+}
+
+impl SignerCommand {
+    pub fn run(&self, config: &UserConfigFile, say: &mut Say<'_>) -> Result<()> {
+        say.json(&match self {
+            Self::Quarantine { signer, reason } => {
+                config.post(&format!("/signers/{signer}/quarantine"), &json!({"reason": reason}))?
+            }
+            Self::Release { signer } => {
+                config.propose(&json!({"release-signer": {"signer": signer}}))?
+            }
+            Self::Retire { signer } => {
+                config.propose(&json!({"signers": {"retire": {"signer": signer}}}))?
+            }
+            Self::Enrol { enrolment } => {
+                config.propose(&json!({"signers": {"enrol": read_enrolment(enrolment)?}}))?
+            }
+        })
+    }
+}
+
+fn read_enrolment(path: &Path) -> Result<Value> {
+    let fields: Value = read_json(path)?;
+    // A card has the enrolment under `signer`, where an enrolment has its id.
+    let fields = fields.get("signer").filter(|inner| inner.is_object()).unwrap_or(&fields);
+    let field = |name: &str| {
+        fields.get(name).ok_or_else(|| cant_read(path, format!("`{name}` is missing")))
+    };
+    // An offline signer has no witness key.
+    Ok(json!({
+        "id": field("signer")?,
+        "identity_key": field("identity_key")?,
+        "sealing_key": field("sealing_key")?,
+        "witness_key": fields.get("witness_key"),
+        "label": field("name")?,
+        "running": fields.get("running"),
+    }))
+}

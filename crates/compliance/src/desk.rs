@@ -1,0 +1,89 @@
+//! Everything that the compliance server stores besides the log. Jobs, pages and commands all work at a [`Desk`], and
+//! commands can do so while the server runs.
+
+use crate::{
+    private::{Store, StoreError},
+    travel::Ids,
+};
+use std::{
+    fmt::Display,
+    fs,
+    io::{self, ErrorKind},
+    path::{Path, PathBuf},
+    str::FromStr,
+    sync::Arc,
+};
+use strongroom_secrets::{Existing, write_durably};
+
+/// The private store, and this server's folder. Clones share them. Its methods block, except [`Self::run`].
+#[derive(Clone)]
+pub struct Desk {
+    pub store: Arc<Store>,
+    pub ids: Arc<Ids>,
+    pub folder: PathBuf,
+}
+
+impl Desk {
+    pub fn open(store: Store, folder: &Path) -> Result<Self, StoreError> {
+        Ok(Self {
+            store: Arc::new(store),
+            ids: Arc::new(Ids::open(folder)?),
+            folder: folder.to_owned(),
+        })
+    }
+
+    /// Does work on a thread that may block.
+    pub(crate) async fn run<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Self) -> Result<T, StoreError> + Send + 'static,
+    ) -> Result<T, StoreError> {
+        let desk = self.clone();
+        let done = tokio::task::spawn_blocking(move || work(&desk)).await;
+        done.map_err(|error| StoreError::Unavailable(error.to_string()))?
+    }
+
+    pub(crate) fn tray(&self, name: &str) -> Tray {
+        Tray(self.folder.join(name))
+    }
+}
+
+/// A folder with a small file for each item, such as a task for a job. So the items survive a restart, and commands can
+/// add some.
+pub(crate) struct Tray(pub(crate) PathBuf);
+
+/// Names the file, because a job tries again without limit until somebody repairs it.
+fn unavailable(path: &Path, error: &io::Error) -> StoreError {
+    StoreError::Unavailable(format!("{}: {error}", path.display()))
+}
+
+impl Tray {
+    /// Adds an item durably, or replaces its text.
+    pub(crate) fn put(&self, item: impl Display, text: impl Display) -> Result<(), StoreError> {
+        fs::create_dir_all(&self.0).map_err(|error| unavailable(&self.0, &error))?;
+        let path = self.0.join(item.to_string());
+        Ok(write_durably(&path, text.to_string().as_bytes(), Existing::Replace)?)
+    }
+
+    /// Returns an item's text. `None` only if the item isn't there, and not if it can't be read.
+    pub(crate) fn get(&self, item: impl Display) -> Result<Option<String>, StoreError> {
+        let path = self.0.join(item.to_string());
+        match fs::read_to_string(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+            text => text.map(Some).map_err(|error| unavailable(&path, &error)),
+        }
+    }
+
+    /// Removes an item, if it is there.
+    pub(crate) fn remove(&self, item: impl Display) -> Result<(), StoreError> {
+        let path = self.0.join(item.to_string());
+        match fs::remove_file(&path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
+            removed => removed.map_err(|error| unavailable(&path, &error)),
+        }
+    }
+
+    pub(crate) fn items<T: FromStr>(&self) -> Vec<T> {
+        let files = fs::read_dir(&self.0).into_iter().flatten().flatten();
+        files.filter_map(|file| file.file_name().to_str()?.parse().ok()).collect()
+    }
+}

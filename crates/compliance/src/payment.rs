@@ -1,0 +1,87 @@
+//! What the log says about a transfer or deposit, in the same form for both. Screening, the travel rule and the
+//! officers' pages all read it here.
+
+use crate::private::GENERAL;
+use strongroom_domain::{
+    Address, Amount, Asset, ClientId, Network, State, Stream, clearance::About, transfer::Transfer,
+};
+use strongroom_job_worker::Wakeup;
+use uuid::Uuid;
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(crate) struct Payment {
+    pub(crate) client: ClientId,
+    pub(crate) network: Network,
+    /// The address that gets it.
+    pub(crate) address: Address,
+    pub(crate) asset: Asset,
+    pub(crate) amount: Amount,
+    /// A transfer's destination, or a deposit's senders. Empty if they are unknown.
+    pub(crate) outside_addresses: Vec<Address>,
+    /// A deposit's place on the chain, which begins with its transaction.
+    pub(crate) place: Option<String>,
+}
+
+impl Payment {
+    /// `None` if it isn't a client's, or if the log's state has forgotten it.
+    pub(crate) fn of(state: &State, about: &About) -> Option<Self> {
+        match about {
+            About::Transfer(id) => {
+                let request = state.transfers.get(id)?.request()?;
+                let intent = &request.intent;
+                Some(Self {
+                    client: request.client?,
+                    network: intent.network(),
+                    address: intent.destination.clone(),
+                    asset: intent.asset,
+                    amount: intent.amount,
+                    outside_addresses: vec![intent.destination.clone()],
+                    place: None,
+                })
+            }
+            About::Deposit(id) => {
+                let seen = state.deposits.get(id)?.seen()?;
+                Some(Self {
+                    client: state.accounts.get(&seen.account)?.claim().ok()?.client,
+                    network: state.network_of(seen.wallet)?,
+                    address: seen.address.clone(),
+                    asset: seen.asset,
+                    amount: seen.amount,
+                    outside_addresses: seen.senders.iter().flatten().cloned().collect(),
+                    place: Some(seen.place.clone()),
+                })
+            }
+            About::Address { .. } => None,
+        }
+    }
+}
+
+/// Returns the topic of the records about a payment.
+pub(crate) const fn topic_of(about: &About) -> Uuid {
+    match about {
+        About::Transfer(id) => id.0,
+        About::Deposit(id) => id.0,
+        About::Address { .. } => GENERAL,
+    }
+}
+
+/// Returns `true` while compliance can still be asked about the transfer.
+pub(crate) const fn is_open(transfer: &Transfer) -> bool {
+    matches!(
+        transfer,
+        Transfer::Checking(_)
+            | Transfer::AwaitingApproval(_)
+            | Transfer::Approved(_)
+            | Transfer::Signing(_)
+    )
+}
+
+/// Returns the payment or address whose checks a new entry may have changed.
+pub(crate) fn changed_by(state: &State, wakeup: Wakeup) -> Option<About> {
+    match wakeup {
+        Wakeup::Entry(Stream::Transfer(id)) => Some(About::Transfer(id)),
+        Wakeup::Entry(Stream::Deposit(id)) => Some(About::Deposit(id)),
+        Wakeup::Entry(Stream::Clearance(id)) => state.clearances.get(&id)?.about().cloned(),
+        Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => None,
+    }
+}

@@ -1,0 +1,34 @@
+//! Collects the payments to our addresses while a client reads a block.
+
+use crate::{Arrival, Block, IsOurs};
+use std::collections::BTreeSet;
+use strongroom_chains::Payment;
+use strongroom_domain::{
+    Address, Network, Tokens,
+    deposit::{BlockRef, Origin},
+};
+
+pub(crate) struct PaymentCollector<'a> {
+    pub(crate) network: Network,
+    pub(crate) tokens: &'a Tokens,
+    pub(crate) is_ours: IsOurs<'a>,
+    pub(crate) arrivals: Vec<Arrival>,
+    /// Contracts that logged a payment to us in a token that nobody has admitted.
+    pub(crate) ignored: BTreeSet<Address>,
+}
+
+impl<'a> PaymentCollector<'a> {
+    pub(crate) const fn new(network: Network, tokens: &'a Tokens, is_ours: IsOurs<'a>) -> Self {
+        Self { network, tokens, is_ours, arrivals: Vec::new(), ignored: BTreeSet::new() }
+    }
+
+    /// Adds a payment to one of our addresses. `place` and `senders` as in [`Arrival`].
+    pub(crate) fn add(&mut self, paid: Payment, place: String, senders: Option<BTreeSet<Address>>) {
+        let Payment { asset, to, amount } = paid;
+        self.arrivals.push(Arrival { to, asset, amount, origin: Origin::Payment, place, senders });
+    }
+
+    pub(crate) fn into_block(self, at: BlockRef, previous: Option<String>) -> Block {
+        Block { at, previous, arrivals: self.arrivals, ignored: self.ignored }
+    }
+}

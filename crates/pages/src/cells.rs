@@ -1,0 +1,93 @@
+//! Writes the cells of a report's row, so that a template can show rows as they are. A damaged cell stops the page.
+
+use strongroom_api::failure::Failure;
+use strongroom_domain::{Amount, Timestamp};
+use strongroom_projections::Row;
+
+use crate::{
+    escape::Markup,
+    format::{
+        ago, asset_name, exact_time, full_amount, full_time, list_amount, name, network_name,
+        plain, time, time_left,
+    },
+    frame::PageContext,
+    withdrawal::asset_and_value,
+};
+
+impl PageContext {
+    /// A time for lists. Empty if the row has none there.
+    pub(super) fn ago(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+        let time: Option<Timestamp> = row.read(column)?;
+        Ok(time.map_or_else(|| plain(""), |time| ago(time, self.now)))
+    }
+
+    /// A time for lists, from the text that the API returns.
+    pub(super) fn since(&self, time: &str) -> Markup {
+        ago(time.parse().unwrap_or_default(), self.now)
+    }
+
+    /// A time for sentences.
+    pub(super) fn time(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+        Ok(time(row.read(column)?, self.now))
+    }
+
+    /// A time with seconds.
+    pub(super) fn exact_time(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+        Ok(exact_time(row.read(column)?, self.now))
+    }
+
+    /// The time of the request, for paper.
+    pub(super) fn printed_at(&self) -> Markup {
+        full_time(self.now)
+    }
+
+    /// The time until a moment, which the page's script counts down.
+    pub(super) fn time_left(&self, until: &str) -> Markup {
+        time_left(until, self.now)
+    }
+
+    /// An amount of the row's asset, rounded down for lists.
+    pub(super) fn list_amount(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+        Ok(list_amount(&self.tokens, row.read(column)?, row.read("asset")?))
+    }
+
+    /// An exact amount of the row's asset.
+    pub(super) fn full_amount(&self, row: &Row, column: &str) -> Result<Markup, Failure> {
+        Ok(full_amount(&self.tokens, row.read(column)?, row.read("asset")?))
+    }
+
+    /// The current value of an amount of the row's asset, or `no price`.
+    pub(super) fn current_value(&self, row: &Row, column: &str) -> Result<String, Failure> {
+        Ok(self.value(row.read(column)?, row.read("asset")?))
+    }
+
+    /// The asset of a payment, and the current value of its amount.
+    pub(super) fn asset_and_value(&self, row: &Row) -> Result<String, Failure> {
+        Ok(asset_and_value(self, row.read("amount")?, row.read("asset")?))
+    }
+
+    /// The value by which lists are sorted. `None` if there was no price in this currency when the row was created.
+    pub(super) fn first_value(&self, row: &Row) -> Option<Amount> {
+        row.read("value").ok().filter(|_| row.text("currency").eq_ignore_ascii_case(&self.currency))
+    }
+}
+
+/// The name of the row's asset.
+pub(super) fn asset(row: &Row) -> Result<String, Failure> {
+    Ok(asset_name(row.read("asset")?))
+}
+
+/// The name of the row's network.
+pub(super) fn network(row: &Row) -> Result<String, Failure> {
+    Ok(network_name(row.read("network")?))
+}
+
+/// The name of the row's client.
+pub(super) fn client(row: &Row) -> Markup {
+    name(row.text("client_label"), row.text("client"))
+}
+
+/// The row's own label, or the end of the id in its key's column.
+pub(super) fn label(row: &Row, key: &str) -> Markup {
+    name(row.text("label"), row.text(key))
+}

@@ -1,0 +1,45 @@
+//! Requests to services outside: witnesses, the source of prices, and the receiver of traces.
+
+use std::time::Duration;
+
+use reqwest::{Client, Response, Url, redirect::Policy};
+use strongroom_secrets::confidential_url;
+
+use crate::ServeError;
+
+/// The time limit for a connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The time limit for a whole answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Creates a client that talks only to the URLs that it is given: it uses no proxy, and follows no redirect.
+pub(super) fn new() -> Result<Client, ServeError> {
+    let builder = Client::builder().no_proxy().redirect(Policy::none());
+    let client = builder.connect_timeout(CONNECT_TIMEOUT).timeout(ANSWER_TIMEOUT).build();
+    client.map_err(|error| ServeError::Setting(format!("can't create an HTTP client: {error}")))
+}
+
+/// Reads the `url` of a section of the configuration. The error doesn't repeat it, because it may contain a password.
+pub(super) fn url(section: &str, text: &str) -> Result<Url, ServeError> {
+    let rule =
+        "begin with https://, or with http:// on this machine, and have no user and password";
+    confidential_url(text)
+        .ok_or_else(|| ServeError::Setting(format!("{section}: the url must {rule}")))
+}
+
+/// Leaves out the URL, because it may contain a secret.
+pub(super) fn error_text(error: reqwest::Error) -> String {
+    error.without_url().to_string()
+}
+
+/// Refuses a longer answer, so that a broken service can't fill the memory.
+pub(super) async fn read_text(mut answer: Response, max_bytes: usize) -> Result<String, String> {
+    let mut bytes = Vec::new();
+    while let Some(chunk) = answer.chunk().await.map_err(error_text)? {
+        bytes.extend_from_slice(&chunk);
+        if bytes.len() > max_bytes {
+            return Err(format!("the answer has more than {max_bytes} bytes"));
+        }
+    }
+    String::from_utf8(bytes).map_err(|_binary| "the answer is not a text".to_owned())
+}

@@ -1,0 +1,142 @@
+//! The only task that writes. An append is answered after the server confirmed it. If nobody knows
+//! whether an append was stored, the log stops.
+//!
+//! An *outcome* is the answer to a request with an idempotency key, stored for its repetitions. An append without
+//! entries has only the outcome of a request that was refused.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use strongroom_ledger::Position;
+use strongroom_store::backend::{Batch, Checked, OutcomesByKey, Sequencer};
+use strongroom_store::{AppendError, Idempotency, ReadError};
+
+use super::connection::AppendFailure;
+use super::index::OutcomeLocation;
+use super::reading::Shared;
+use super::record::{Event, Outcome};
+use super::refusals::Refusals;
+
+/// Several requests share an append up to this size. By default servers accept appends of 1 MiB.
+const MAX_BATCH_BYTES: usize = 800 * 1024;
+/// A longer request is refused. Servers can't be configured to accept more than 16 MiB.
+const MAX_APPEND_BYTES: usize = 15 * 1024 * 1024;
+/// The server and this crate add at most about so many bytes to a payload.
+const EVENT_OVERHEAD_BYTES: usize = 2 * 1024;
+
+pub(super) struct StreamWriter {
+    pub(super) shared: Arc<Shared>,
+    pub(super) refusals: Refusals,
+}
+
+/// Refuses an append that no server accepts in one call, because several calls are not atomic.
+pub(super) fn check_size(checked: &Checked) -> Result<(), AppendError> {
+    let bytes = approximate_bytes(checked);
+    if bytes <= MAX_APPEND_BYTES {
+        return Ok(());
+    }
+    let reason = format!(
+        "it has about {bytes} bytes, but KurrentDB accepts at most {MAX_APPEND_BYTES} in one call"
+    );
+    Err(AppendError::Invalid { reason })
+}
+
+fn approximate_bytes(checked: &Checked) -> usize {
+    let entries: usize =
+        checked.rows.iter().map(|row| row.payload.len() + EVENT_OVERHEAD_BYTES).sum();
+    // The answer is stored as base64.
+    let answer = checked.idempotency.as_ref();
+    entries + answer.map_or(0, |key| key.outcome.len() / 3 * 4 + EVENT_OVERHEAD_BYTES)
+}
+
+impl StreamWriter {
+    /// Stores batches until the log is closed or something fails.
+    pub(super) async fn run(mut self, mut sequencer: Sequencer) {
+        while sequencer.wait().await {
+            if let Err(reason) = self.store_batch(&mut sequencer).await {
+                return sequencer.stop(reason);
+            }
+        }
+    }
+
+    /// Stores the queued appends. After an error the log must stop for good.
+    async fn store_batch(&mut self, sequencer: &mut Sequencer) -> Result<(), String> {
+        sequencer.take_queued(MAX_BATCH_BYTES, approximate_bytes);
+        let answered = self.outcomes(sequencer.keys()).await;
+        let batch = match answered {
+            Ok(answered) => sequencer.decide(answered),
+            Err(ReadError::Unavailable { reason }) => {
+                sequencer.refuse(&reason);
+                return Ok(());
+            }
+            Err(corrupt) => return Err(corrupt.to_string()),
+        };
+        match self.store_entries(&batch).await {
+            Ok(()) => {}
+            Err(AppendFailure::Refused(reason)) => {
+                let advice = "docs/operate/backends.md says how to raise MaxAppendSize";
+                sequencer.refuse(&format!("{reason}; {advice}"));
+                return Ok(());
+            }
+            Err(failure) => return Err(failure.to_string()),
+        }
+        // After a crash here the events are durable, but the refusals are not, and no caller knows of them. If they ask
+        // again, these requests are decided again.
+        self.store_refusals(&batch).await.map_err(|failure| failure.to_string())?;
+        sequencer.confirm(batch);
+        Ok(())
+    }
+
+    /// Looks up the stored answers for these requests.
+    async fn outcomes(&self, requests: Vec<&Idempotency>) -> Result<OutcomesByKey, ReadError> {
+        let mut answered = OutcomesByKey::new();
+        for request in requests {
+            let stored = self.shared.stored(&request.caller, &request.key).await?;
+            answered.extend(stored.map(|stored| (request.name(), stored)));
+        }
+        Ok(answered)
+    }
+
+    /// Stores all entries, each with its outcome, in one atomic call.
+    async fn store_entries(&self, batch: &Batch) -> Result<(), AppendFailure> {
+        if batch.rows.is_empty() {
+            return Ok(());
+        }
+        let outcomes = batch.outcomes.iter();
+        let outcomes: BTreeMap<Position, Outcome> = outcomes
+            .filter_map(|answer| Some((answer.position?, Outcome::of(&answer.idempotency))))
+            .collect();
+        let events = batch.rows.iter().map(|row| Event::of(row, outcomes.get(&row.head.position)));
+        let events = events.collect::<Result<Vec<_>, _>>().map_err(AppendFailure::Unknown)?;
+        let connection = &self.shared.connection;
+        let last = batch.before.position.previous().map(Position::get);
+        connection.append(&connection.address.stream, last, &events).await?;
+        // The index comes before the new head, because readers look up the leaf of every entry up to the head.
+        let mut index = self.shared.index_mut();
+        for row in &batch.rows {
+            index.add_leaf(row.head.leaf);
+        }
+        index.add_subtrees(&batch.completed_hashes);
+        for (position, outcome) in outcomes {
+            let name = Outcome::name(&outcome.caller, &outcome.key);
+            index.add_outcome(name, OutcomeLocation::Entry(position));
+        }
+        Ok(())
+    }
+
+    /// Stores the outcomes of refused requests, which have no entry.
+    async fn store_refusals(&mut self, batch: &Batch) -> Result<(), AppendFailure> {
+        let refused = batch.outcomes.iter().filter(|answer| answer.position.is_none());
+        let refused: Vec<_> = refused.map(|answer| &answer.idempotency).collect();
+        if refused.is_empty() {
+            return Ok(());
+        }
+        let first = self.refusals.store(&self.shared.connection, batch.tip.head, &refused).await?;
+        let mut index = self.shared.index_mut();
+        for (request, revision) in refused.into_iter().zip(first..) {
+            let name = Outcome::name(&request.caller, &request.key);
+            index.add_outcome(name, OutcomeLocation::Refusal(revision));
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,78 @@
+//! Asks single aggregates about commands, and collects their events for a decision.
+
+use crate::{
+    AccountId, Aggregate, DepositId, Event, KeyId, ProposalId, Refusal, SignerId, State, Stream,
+    TransferId, WalletId, account, charter, deposit, key, proposal, signer, transfer, wallet,
+};
+
+/// The events of a decision. They are recorded together or not at all.
+#[derive(Default)]
+pub(crate) struct Events(pub(super) Vec<(Stream, Event)>);
+
+/// The events that follow from a command, or the rule that forbids it.
+pub(crate) type Decided = Result<Events, Refusal>;
+
+impl Events {
+    pub(crate) fn one(stream: Stream, event: impl Into<Event>) -> Self {
+        Self(vec![(stream, event.into())])
+    }
+
+    /// Appends the events of another part of the same decision.
+    pub(crate) fn and(mut self, later: Self) -> Self {
+        self.0.extend(later.0);
+        self
+    }
+
+    pub(super) fn any(&self, is_wanted: impl Fn(&Event) -> bool) -> bool {
+        self.0.iter().any(|(_, event)| is_wanted(event))
+    }
+}
+
+impl FromIterator<Self> for Events {
+    fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
+        parts.into_iter().fold(Self::default(), Self::and)
+    }
+}
+
+/// Returns the events by which the aggregate of this stream answers a command. It knows nothing of the other events of
+/// the same decision.
+pub(crate) fn ask<A: Aggregate>(stream: Stream, aggregate: &A, command: A::Command) -> Decided {
+    let events = aggregate.decide(command)?;
+    Ok(Events(events.into_iter().map(|event| (stream, event.into())).collect()))
+}
+
+impl State {
+    pub(crate) fn ask_charter(&self, command: charter::Command) -> Decided {
+        ask(Stream::Charter, &self.charter, command)
+    }
+
+    pub(crate) fn ask_account(&self, id: AccountId, command: account::Command) -> Decided {
+        let account = self.accounts.get(&id).unwrap_or(&account::Account::UNKNOWN);
+        ask(Stream::Account(id), account, command)
+    }
+
+    pub(crate) fn ask_wallet(&self, id: WalletId, command: wallet::Command) -> Decided {
+        ask(Stream::Wallet(id), self.wallets.get(&id).unwrap_or(&wallet::Wallet::UNKNOWN), command)
+    }
+
+    pub(crate) fn ask_signer(&self, id: SignerId, command: signer::Command) -> Decided {
+        let unknown = signer::Signer::default();
+        ask(Stream::Signer(id), self.signers.get(&id).unwrap_or(&unknown), command)
+    }
+
+    pub(crate) fn ask_key(&self, id: KeyId, command: key::Command) -> Decided {
+        ask(Stream::Key(id), self.key(id), command)
+    }
+
+    pub(crate) fn ask_proposal(&self, id: ProposalId, command: proposal::Command) -> Decided {
+        ask(Stream::Proposal(id), self.proposal(id), command)
+    }
+
+    pub(crate) fn ask_deposit(&self, id: DepositId, command: deposit::Command) -> Decided {
+        ask(Stream::Deposit(id), self.deposit(id), command)
+    }
+
+    pub(crate) fn ask_transfer(&self, id: TransferId, command: transfer::Command) -> Decided {
+        ask(Stream::Transfer(id), self.transfer(id), command)
+    }
+}

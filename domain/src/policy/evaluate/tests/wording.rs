@@ -1,0 +1,89 @@
+//! Reasons and inputs of decisions are part of the log's format, because readers decide again and
+//! must get the same bytes. This test compares a decision of each of the first 13 kinds, passed and refused, with a
+//! file.
+
+use crate::{
+    Amount, WalletId,
+    policy::{tests::world::*, *},
+};
+use std::{collections::BTreeSet, env, fs, path::Path};
+
+fn rules() -> Vec<PolicyRule> {
+    let days = BTreeSet::from([Day::Monday, Day::Tuesday]);
+    let steps = vec![
+        Step { up_to: Amount::new(100), require: vec![ask(1, "board")], delay_s: 0 },
+        Step { up_to: Amount::new(200), require: vec![ask(2, "board")], delay_s: 60 },
+    ];
+    let value = VelocityLimit::Value { minor_units: Amount::new(150) };
+    let units = VelocityLimit::Amount { asset: LTC, units: Amount::new(150) };
+    let velocity = |per, max| Demand::Velocity(Velocity { window_s: DAY, per, max });
+    let to_bank = Scope { destinations: BTreeSet::from([label("bank")]), ..Scope::default() };
+    let over = Some(Threshold::Value { minor_units: Amount::new(150) });
+    vec![
+        rule("e-cool", Allowlist { cooling_off_s: DAY }),
+        rule("f-tiers", Tiers { measure: Measure::AssetAmount(LTC), steps: steps.clone() }),
+        rule("g-value", Tiers { measure: Measure::ReferenceValue, steps }),
+        rule("h-units", velocity(LimitPer::Wallet, units)),
+        rule("i-worth", velocity(LimitPer::All, value)),
+        rule("j-count", velocity(LimitPer::Client, VelocityLimit::Count { transfers: 2 })),
+        rule("k-hours", Hours { days, from_minute: 480, to_minute: 1_080 }),
+        rule("l-delay", Delay { seconds: 30 }),
+        rule("m-maker", Demand::MakerNotChecker),
+        rule("n-ceiling", ceiling(LTC, 150)),
+        rule("o-cleared", cleared(3_600)),
+        scoped("p-own", to_bank, Demand::OwnWallets),
+        scoped("s-over", Scope { over, ..Scope::default() }, Demand::Forbid),
+    ]
+}
+
+/// Transfers for which each rule passes or refuses, for each of its reasons.
+fn worlds() -> Vec<World> {
+    let mut good = World::new();
+    good.quote(LTC, 100_000_000, good.at);
+    let changes: [fn(&mut World); 13] = [
+        |_| (),
+        |w| w.intent.amount = Amount::new(201),
+        |w| w.before(20, w.at, 100, Some(100)),
+        |w| w.before(20, w.at, 100, None),
+        |w| w.intent.destination = address("rltc1qthief"),
+        |w| w.add_to_allowlist(LTC.network(), "rltc1qexchange", w.at),
+        |w| w.since.clear(),
+        |w| w.at = at(20 * 3_600),
+        |w| w.intent.fee_cap = Amount::new(11),
+        |w| w.groups.clear(),
+        |w| w.intent.destination = address("rltc1qbank"),
+        |w| {
+            w.intent.destination = address("rltc1qbank");
+            w.refills = Some(WalletId(id(40)));
+        },
+        |w| {
+            w.intent.destination = address("rltc1qours");
+            w.refills = Some(WalletId(id(40)));
+        },
+    ];
+    let payments = changes.into_iter().map(|change| {
+        let mut world = good.clone();
+        change(&mut world);
+        world
+    });
+    payments.chain([World::new()]).collect()
+}
+
+#[test]
+fn the_reasons_of_decisions_never_change() {
+    let mut policy = policy(rules());
+    let mut decisions: Vec<_> = worlds().iter().map(|world| world.ask(&policy)).collect();
+    policy.rules.clear();
+    decisions.push(World::new().ask(&policy));
+    let kinds: BTreeSet<_> =
+        decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
+    // Newer kinds compare their verdicts in their own files, so that this one stays.
+    assert_eq!(kinds.len(), 13, "a kind is missing: {kinds:?}");
+    let written = serde_json::to_string_pretty(&decisions).expect("JSON") + "\n";
+    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/policy/evaluate/decisions.json");
+    if !path.exists() && env::var_os("STRONGROOM_NEW_GOLDEN").is_some() {
+        fs::write(&path, &written).expect("a file");
+    }
+    let stored = fs::read_to_string(&path).expect("decisions.json");
+    assert_eq!(written, stored, "old logs would be unlawful: tie it to a policy version");
+}

@@ -1,0 +1,298 @@
+//! A small world in which tests evaluate policies: two groups of people, a wallet, a price and
+//! earlier transfers.
+
+use crate::policy::*;
+use crate::{
+    AccountId, Aggregate as _, Amount, Asset, Bytes, ClientId, Intent, KeyId, PersonId, Timestamp,
+    TransferId, WalletId,
+    clearance::Check,
+    price::{PriceEvent, Prices, Quoted},
+    usage::{Requested, Usage},
+    wallet::{Tier, Wallet},
+};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+pub(in crate::policy) const LTC: Asset = Network::LITECOIN_REGTEST.native_asset();
+pub(in crate::policy) const ETH: Asset = Network::ETHEREUM_DEV.native_asset();
+pub(in crate::policy) const DAY: u64 = 86_400;
+pub(in crate::policy) const MAKER: u128 = 9;
+
+pub(in crate::policy) fn id(n: u128) -> Uuid {
+    Uuid::from_u128(n)
+}
+
+/// The time `seconds` after Monday, 2026-11-23, 00:00 UTC.
+pub(in crate::policy) fn at(seconds: u64) -> Timestamp {
+    let monday: Timestamp = "2026-11-23T00:00:00.000000Z".parse().expect("a time");
+    monday.plus_seconds(seconds)
+}
+
+pub(in crate::policy) fn label(text: &str) -> Label {
+    Label::try_from(text.to_owned()).expect("a label")
+}
+
+pub(in crate::policy) fn address(text: &str) -> Address {
+    text.parse().expect("an address")
+}
+
+pub(in crate::policy) fn ask(approvals: u8, group: &str) -> Requirement {
+    Requirement { approvals, group: label(group) }
+}
+
+pub(in crate::policy) fn rule(id: &str, demand: impl Into<Demand>) -> PolicyRule {
+    PolicyRule { id: label(id), scope: Scope::default(), demand: demand.into() }
+}
+
+pub(in crate::policy) fn scoped(id: &str, scope: Scope, demand: impl Into<Demand>) -> PolicyRule {
+    PolicyRule { id: label(id), scope, demand: demand.into() }
+}
+
+/// Compliance must clear the travel rule.
+pub(in crate::policy) fn cleared(max_age_s: u64) -> Demand {
+    Demand::Cleared(Cleared { check: Check::TravelRule, max_age_s })
+}
+
+/// So many observers must agree.
+pub(in crate::policy) fn observers(count: u8) -> Demand {
+    Demand::Cleared(Cleared { check: Check::Observers(count), max_age_s: DAY })
+}
+
+pub(in crate::policy) fn fee_cap(id: &str, asset: Asset, max: u128) -> PolicyRule {
+    rule(id, FeeCap { asset, max: Amount::new(max) })
+}
+
+/// Permits everything, asks for 2 approvals of the desk, and limits fees to 10.
+pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> Policy {
+    let destination = |network, text: &str, name: &str| Destination {
+        network,
+        address: address(text),
+        label: label(name),
+    };
+    let rules = [
+        rule("a-permit", Demand::Permit),
+        rule("b-desk", Approvals { require: vec![ask(2, "desk")] }),
+        fee_cap("c-fee", LTC, 10),
+        fee_cap("d-gas", ETH, 10),
+    ];
+    Policy {
+        version: 3,
+        destinations: vec![
+            destination(Network::LITECOIN_REGTEST, "rltc1qexchange", "exchange"),
+            destination(Network::LITECOIN_REGTEST, "rltc1qbank", "bank"),
+            destination(Network::ETHEREUM_DEV, "0xexchange", "exchange"),
+        ],
+        rules: rules.into_iter().chain(more).collect(),
+        confirmations: BTreeMap::from([
+            (Network::LITECOIN_REGTEST, 6),
+            (Network::ETHEREUM_DEV, 12),
+        ]),
+        settled_after: [].into(),
+        cancellation_fees: [].into(),
+        tokens: Tokens::default(),
+        upkeep: [].into(),
+        proposal_lifetime_s: 7 * DAY,
+        prices: Some(PriceSource {
+            key: Bytes(vec![7; 32]),
+            currency: label("usd"),
+            max_age_s: 600,
+        }),
+        reserves_every_s: None,
+        bookings: Vec::new(),
+        visits: None,
+        compliance: None,
+    }
+}
+
+/// A ceiling under which half of `max` stays.
+pub(in crate::policy) fn ceiling(asset: Asset, max: u128) -> Demand {
+    let [max, keep, low] = [max, max.div_ceil(2), 0].map(Amount::new);
+    Demand::WalletCeiling(WalletCeiling { asset, max, keep, low, colder: WalletId(id(40)) })
+}
+
+/// Adds a token with 6 decimals on the Ethereum network.
+pub(in crate::policy) fn admit(policy: &mut Policy, symbol: &str, contract: &str) -> Asset {
+    let asset = format!("{}/{symbol}", ETH.network()).parse().expect("an asset");
+    let id = format!("erc20:{contract}").parse().expect("an id");
+    let token = crate::Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
+    policy.tokens.0.insert(asset, token);
+    asset
+}
+
+/// A transfer, and what the log knew when it was requested.
+#[derive(Clone, Debug)]
+pub(in crate::policy) struct World {
+    pub(in crate::policy) intent: Intent,
+    pub(in crate::policy) maker: PersonId,
+    /// The client's class.
+    pub(in crate::policy) class: Option<Label>,
+    pub(in crate::policy) at: Timestamp,
+    pub(in crate::policy) priced: Option<Valuation>,
+    pub(in crate::policy) groups: Groups,
+    pub(in crate::policy) since: AllowlistDates,
+    pub(in crate::policy) usage: Usage,
+    pub(in crate::policy) prices: Prices,
+    pub(in crate::policy) wallets: BTreeMap<WalletId, Wallet>,
+    /// The wallet of ours that the transfer refills.
+    pub(in crate::policy) refills: Option<WalletId>,
+}
+
+impl World {
+    /// A transfer of 100 base units of LTC to the exchange, on Monday at noon, without a price.
+    pub(in crate::policy) fn new() -> Self {
+        let people = |ids: std::ops::RangeInclusive<u128>| ids.map(|n| PersonId(id(n))).collect();
+        let mut world = Self {
+            intent: Intent {
+                transfer: TransferId(id(1)),
+                account: AccountId(id(2)),
+                wallet: WalletId(id(3)),
+                network: LTC.network(),
+                asset: LTC,
+                amount: Amount::new(100),
+                includes_fee: false,
+                destination: address("rltc1qexchange"),
+                request: None,
+                to_contract: false,
+                reference: None,
+                fees_from: AccountId(id(2)),
+                fee_cap: Amount::new(10),
+            },
+            maker: PersonId(id(MAKER)),
+            class: None,
+            at: at(12 * 3_600),
+            priced: None,
+            groups: Groups::from([(label("desk"), people(1..=4)), (label("board"), people(4..=8))]),
+            since: AllowlistDates::new(),
+            usage: Usage::default(),
+            prices: Prices::default(),
+            wallets: BTreeMap::new(),
+            refills: None,
+        };
+        for (network, text) in [
+            (Network::LITECOIN_REGTEST, "rltc1qexchange"),
+            (Network::LITECOIN_REGTEST, "rltc1qbank"),
+            (Network::ETHEREUM_DEV, "0xexchange"),
+        ] {
+            world.add_to_allowlist(network, text, Timestamp::default());
+        }
+        world
+    }
+
+    pub(in crate::policy) fn add_to_allowlist(
+        &mut self,
+        network: Network,
+        text: &str,
+        since: Timestamp,
+    ) {
+        self.since.entry(network).or_default().insert(address(text), since);
+    }
+
+    /// Sets a price, in cents for a whole unit.
+    pub(in crate::policy) fn quote(&mut self, asset: Asset, cents: u128, at: Timestamp) {
+        let quoted = Quoted {
+            asset,
+            currency: label("usd"),
+            minor_units: Amount::new(cents),
+            at,
+            signature: Bytes::default(),
+        };
+        self.prices.evolve(&PriceEvent::Quoted(quoted), at).expect("a newer price");
+    }
+
+    /// Adds an earlier transfer that is like this one.
+    pub(in crate::policy) fn before(
+        &mut self,
+        n: u128,
+        time: Timestamp,
+        amount: u128,
+        value: Option<u128>,
+    ) {
+        self.usage.count(self.earlier_request(n, time, amount, value));
+    }
+
+    /// A request that is like this transfer, except for these values.
+    pub(in crate::policy) fn earlier_request(
+        &self,
+        n: u128,
+        time: Timestamp,
+        amount: u128,
+        value: Option<u128>,
+    ) -> Requested {
+        Requested {
+            transfer: TransferId(id(n)),
+            time,
+            wallet: self.intent.wallet,
+            client: ClientId(id(5)),
+            network: self.intent.network,
+            destination: self.intent.destination.clone(),
+            initiator: self.maker,
+            asset: self.intent.asset,
+            amount: Amount::new(amount),
+            value: value.map(Amount::new),
+        }
+    }
+
+    /// Adds another wallet of ours, with one address.
+    pub(in crate::policy) fn own(&mut self, n: u128, text: &str) {
+        use crate::{
+            AddressPath, Branch,
+            wallet::{AddressDerived, Created, WalletEvent},
+        };
+        let mut wallet = Wallet::default();
+        let created = Created { network: LTC.network(), key: KeyId(id(n)), tier: Tier::Hot };
+        let path = AddressPath { branch: Branch::Change, index: 0 };
+        let derived = AddressDerived { address: address(text), path, account: None };
+        for event in [WalletEvent::Created(created), WalletEvent::AddressDerived(derived)] {
+            wallet.evolve(&event, self.at).expect("a history that can have happened");
+        }
+        self.wallets.insert(WalletId(id(n)), wallet);
+    }
+
+    pub(in crate::policy) fn ask(&self, policy: &Policy) -> PolicyDecision {
+        policy.evaluate(&Case {
+            intent: &self.intent,
+            maker: self.maker,
+            client: ClientId(id(5)),
+            class: self.class.as_ref(),
+            wallet_tier: Tier::Hot,
+            at: self.at,
+            priced: self.priced.as_ref(),
+            refills: self.refills,
+            facts: Facts {
+                groups: &self.groups,
+                destinations_since: &self.since,
+                usage: &self.usage,
+                late: None,
+                prices: &self.prices,
+                wallets: &self.wallets,
+            },
+        })
+    }
+
+    /// Returns a rule's verdict as the log stores it.
+    pub(in crate::policy) fn verdict(&self, policy: &Policy, rule: &str) -> String {
+        let verdicts = self.ask(policy).verdicts;
+        let verdict = verdicts.iter().find(|verdict| verdict.rule == label(rule));
+        serde_json::to_string(verdict.expect("a rule that applies")).expect("JSON")
+    }
+
+    /// Returns the names of the rules that refuse the transfer.
+    pub(in crate::policy) fn refused(&self, policy: &Policy) -> Vec<String> {
+        let decision = self.ask(policy);
+        let denied = decision.verdicts.iter().filter(|verdict| !verdict.passed);
+        let names: Vec<_> = denied.map(|verdict| verdict.rule.to_string()).collect();
+        assert_eq!(decision.allowed().is_ok(), names.is_empty());
+        assert_eq!(decision.quorums.0.is_empty(), !names.is_empty());
+        names
+    }
+
+    #[track_caller]
+    pub(in crate::policy) fn passes(&self, policy: &Policy) {
+        assert_eq!(self.refused(policy), Vec::<String>::new());
+    }
+
+    #[track_caller]
+    pub(in crate::policy) fn is_refused(&self, policy: &Policy, rule: &str) {
+        assert_eq!(self.refused(policy), [rule]);
+    }
+}

@@ -1,0 +1,3 @@
+//! What the tests of aggregates share.
+
+pub(crate) mod scenario;

@@ -1,0 +1,66 @@
+//! Tests of tiers, and of the witnesses that a key needs.
+
+use super::*;
+
+fn holders(needed: usize, connected: usize, blind: usize, offline: usize) -> Holders {
+    let all = connected + blind + offline;
+    Holders { needed, all, connected, blind, also_hot: connected }
+}
+
+#[test]
+fn a_wallet_is_cold_if_no_connected_or_blind_devices_can_sign() {
+    for (holders, tier) in [
+        (holders(2, 3, 0, 0), Tier::Hot),
+        (holders(2, 1, 0, 2), Tier::Cold),
+        (holders(2, 2, 0, 1), Tier::Hot),
+        (holders(3, 1, 1, 3), Tier::Cold),
+        (holders(3, 2, 2, 1), Tier::Cold),
+        (holders(2, 0, 2, 1), Tier::Hot),
+        (holders(1, 0, 0, 1), Tier::Cold),
+        (holders(1, 1, 0, 0), Tier::Hot),
+        (Holders { also_hot: 1, ..holders(2, 3, 0, 0) }, Tier::Warm),
+        (Holders { also_hot: 1, ..holders(2, 2, 2, 0) }, Tier::Hot),
+    ] {
+        assert_eq!(holders.coldest(), tier, "{holders:?}");
+        for claimed in Tier::ALL {
+            assert_eq!(
+                holders.check(claimed).is_ok(),
+                claimed <= tier,
+                "{holders:?} as {claimed:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn a_refusal_names_the_numbers_and_a_solution() {
+    let refused = holders(2, 2, 0, 1).check(Tier::Cold).unwrap_err();
+    assert_eq!(refused.rule, Rule::WalletTier);
+    assert_eq!(
+        refused.reason,
+        "the wallet can't be cold: 2 of 3 participants are connected, and 2 signatures are \
+         enough: make one of them an offline signer"
+    );
+}
+
+/// Tries every way to split malicious parties between witnesses and participants. Connected
+/// signers are both.
+#[test]
+fn paying_twice_takes_as_many_malicious_parties_as_signatures() {
+    for all in 1..=7 {
+        for needed in 1..=all {
+            for connected in 0..all {
+                let holders = holders(needed, connected, 0, all - connected);
+                for witnesses in connected..=connected + 4 {
+                    let overlap = holders.overlap(witnesses);
+                    // Honest participants sign on one history only, so two histories need
+                    // this many malicious ones.
+                    let participants = (2 * needed).saturating_sub(all);
+                    let counted_twice = connected.min(participants).min(overlap);
+                    let malicious = overlap + participants - counted_twice;
+                    assert!(malicious >= needed, "{holders:?}");
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,79 @@
+//! Audits whole logs that earlier builds wrote, so that a changed decision or signed text fails here
+//! and not at an institution.
+//!
+//! A file has a line for each entry: its position, its date and its payload. Logs share the entries
+//! with which they begin, so each entry follows the nearest one above it that has the position before.
+
+use crate::{
+    book::entry_with_payload,
+    clearances,
+    golden::{golden, histories, write_new},
+    rules,
+};
+use std::{collections::BTreeMap, fs};
+use strongroom_domain::{
+    Recorded, audit::Audited, charter::NEWEST_EDITION, policy::Kind, proposal::Subject,
+};
+
+/// Returns the file with the logs that this build writes.
+fn logs_of_this_build() -> String {
+    let mut logs = histories();
+    logs.push(clearances::cleared_by_officers().history);
+    logs.push(rules::allowed_and_refused().history);
+    // Sorting by all leaves up to an entry puts it after its predecessors, and keeps shared entries once.
+    let mut lines = BTreeMap::new();
+    for log in logs {
+        let mut leaves = Vec::new();
+        for Recorded { head, time, command, events } in log {
+            leaves.push(head.leaf.0);
+            let payload = String::from_utf8(Recorded::payload(&command, &events).unwrap()).unwrap();
+            lines.insert(leaves.clone(), format!("{} {time} {payload}\n", head.position.get()));
+        }
+    }
+    lines.into_values().collect()
+}
+
+/// Returns the text of each edition's file, by its name.
+fn stored_logs() -> BTreeMap<String, String> {
+    let name_of = |edition| format!("logs-edition-{edition}.txt");
+    if !golden(&name_of(NEWEST_EDITION)).exists() {
+        write_new(&name_of(NEWEST_EDITION), logs_of_this_build().as_bytes());
+    }
+    let read = |name: String| {
+        let text = fs::read_to_string(golden(&name)).unwrap_or_else(|error| {
+            panic!("{name}: {error}. Run with STRONGROOM_NEW_GOLDEN=1 and commit what it writes")
+        });
+        (name, text)
+    };
+    (1..=NEWEST_EDITION).map(name_of).map(read).collect()
+}
+
+fn audit(name: &str, text: &str) {
+    // The state after each entry of the current log, by its position.
+    let mut states = vec![Audited::default()];
+    for (number, line) in (1..).zip(text.lines()) {
+        let (position, rest) = line.split_once(' ').unwrap();
+        let (time, payload) = rest.split_once(' ').unwrap();
+        states.truncate(position.parse().unwrap());
+        let mut audited = states.last().unwrap().clone();
+        let entry = entry_with_payload(audited.head(), time.parse().unwrap(), payload.as_bytes());
+        if let Err(violation) = audited.extend(&entry) {
+            panic!("{name}, line {number}: {violation}. See docs/develop/editions.md\n{payload}");
+        }
+        states.push(audited);
+    }
+}
+
+#[test]
+fn stored_logs_are_decided_as_when_they_were_written() {
+    let logs = stored_logs();
+    for (name, text) in &logs {
+        audit(name, text);
+    }
+    // A kind that no stored log has could change unnoticed.
+    let rules = Kind::ALL.iter().map(|kind| format!("\"{}\"", kind.id()));
+    let proposals = Subject::NAMES.iter().map(|name| format!("\"subject\":{{\"{name}\""));
+    let is_missing = |part: &String| !logs.values().any(|text| text.contains(part));
+    let missing: Vec<_> = rules.chain(proposals).filter(is_missing).collect();
+    assert!(missing.is_empty(), "no stored log has {missing:?}: add a history with it");
+}

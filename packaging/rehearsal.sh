@@ -1,0 +1,248 @@
+# shellcheck shell=bash disable=SC2154
+# Part of `check`: a week of an exchange, during which it updates to the next release, goes back, updates again, and
+# approves the next edition. The packages of that release are in the folder `next` of the packages. Prints a diary.
+
+demo=/usr/lib/strongroom-demo
+day=0
+# The next edition of tests/releases/next-edition.patch refuses a label of this length.
+long_label='a label with more than thirty letters'
+
+diary() { echo "DIARY day $day: $*"; }
+
+# field NAME: returns a value of the JSON on standard input.
+field() { python3 -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
+
+# post PATH JSON: sends a request with Anna's token, and returns the answer's body.
+post() {
+  printf %s "$2" | on anna "token=\$(cat .config/strongroom-anna/token)
+    exec 3<>/dev/tcp/127.0.0.1/3008
+    printf 'POST /api/v1/$1 HTTP/1.0\r\nHost: localhost:3008\r\nAuthorization: Bearer %s\r\n' \$token >&3
+    printf 'Content-Type: application/json\r\nIdempotency-Key: $RANDOM-$RANDOM\r\nContent-Length: ${#2}\r\n\r\n' >&3
+    cat >&3; tail -n 1 <&3"
+}
+
+agree() {
+  local name
+  for name in ben chloe; do on "$name" "strongroom approve $1 --yes" >/dev/null; done
+}
+
+change_people() { agree "$(post proposals "{\"subject\":{\"people\":$1}}" | field proposal)"; }
+
+# enrol_machine KEY ROLES: returns the machine's id.
+enrol_machine() {
+  local id
+  id=$(cat /proc/sys/kernel/random/uuid)
+  change_people "{\"enrol-machine\":{\"id\":\"$id\",\"key\":\"$1\",\"roles\":[$2],\"scopes\":[],\"networks\":[],\"expires_at\":\"2100-01-01T00:00:00.000000Z\"}}"
+  echo "$id"
+}
+
+# new_key FOLDER: creates a key on the exchange's machine, and returns its public half.
+new_key() {
+  on exchange "umask 077; mkdir $1; cd $1; openssl rand -hex 16 >passphrase; strongroom key new --out key --passphrase-file passphrase" |
+    field public_key
+}
+
+# as_service NAME FOLDER COMMAND
+as_service() { on exchange "systemd-run --quiet --unit=$1 --uid=root --property=Restart=always --property=RestartSec=1 --working-directory=/root/$2 $3"; }
+
+boot_exchange() {
+  local name
+  cc -shared -fPIC -o "$work/clock/clock.so" "$repo/packaging/clock.c"
+  boot exchange 10.0.0.6
+  on exchange "apt-get install openssh-client /packages/strongroom{,-signer,-replay,-demo}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
+  on exchange 'cat .ssh/*.pub' | on server 'cat >>.ssh/authorized_keys'
+  as_service tunnel . 'ssh -N -o StrictHostKeyChecking=accept-new -L 3008:127.0.0.1:3008 root@10.0.0.2'
+  on node "dpkg-deb -x /packages/strongroom-demo_*.deb demo
+    systemd-run --quiet --unit=anvil /root/demo$demo/.tools/bin/anvil --host 0.0.0.0 --no-mining --silent"
+  for name in server exchange "${signers[@]}" "${approvers[@]}"; do on "$name" 'echo /clock/clock.so >/etc/ld.so.preload'; done
+}
+
+# The compliance server is also the observer.
+start_compliance() {
+  local machine
+  machine=$(enrol_machine "$(new_key compliance)" '"compliance","observer"')
+  on server "cat /etc/strongroom/$network.password" | on exchange 'umask 077; cat >compliance/node.password'
+  on exchange 'cat >compliance/compliance.toml' <<TOML
+data = "data"
+server = "http://localhost:3008"
+genesis = "$genesis"
+machine = "$machine"
+key = "key"
+passphrase_file = "passphrase"
+pages = { listen = "127.0.0.1:8506" }
+observer = {}
+nodes = [
+  { network = "$network", url = "http://10.0.0.5:8332", user = "strongroom", password_file = "node.password" },
+  { network = "ethereum-dev", url = "http://10.0.0.5:8545" },
+]
+
+[travel_rule]
+listen = "127.0.0.1:8507"
+host = "127.0.0.1:8507"
+name = "Example Exchange"
+lei = "529900T8BM49AURSDO55"
+country = "AT"
+certificate = "travel.pem"
+key = "travel.key"
+TOML
+  on exchange 'cd compliance; strongroom compliance travel certificate' >/dev/null
+  as_service compliance compliance 'strongroom compliance serve'
+}
+
+start_programs() {
+  local name key id
+  for name in program-1 program-2; do
+    key=$(new_key $name)
+    id=$(cat /proc/sys/kernel/random/uuid)
+    change_people "{\"enrol\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
+      \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
+    on server "cd /var/lib/strongroom; strongroom token issue --person $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
+      on exchange "umask 077; cat >$name/token"
+    printf 'server = "http://localhost:3008"\nperson = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
+      on exchange "cat >$name/user.toml"
+    as_service $name $name 'strongroom approve --config user.toml --follow --ask http://127.0.0.1:8600/orders'
+  done
+}
+
+# Writes the example's settings, and gives the exchange money of its own in both wallets.
+prepare_accounting() {
+  local key assets='' asset
+  key=$(on exchange 'openssl genpkey -algorithm ed25519 -out accounting.pem; openssl pkey -in accounting.pem -pubout -outform DER | tail -c 32 | od -An -vtx1' | tr -d ' \n')
+  on anna 'cat .config/strongroom-anna/token' | on exchange 'cat >token; printf "strongroom:%s" "$(cat compliance/node.password)" >node.login'
+  for asset in "$network/ltc" ethereum-dev/eth; do
+    network=${asset%/*} make_wallet
+    assets+="${assets:+,}\"$asset\":{\"wallet\":\"$(printed wallet)\",\"own_account\":\"$(printed account)\"}"
+    own_addresses+=("$(printed address)")
+  done
+  ether_account=$(printed account)
+  on exchange 'cat >exchange.json' <<JSON
+{"server": "http://localhost:3008", "token_file": "token", "compliance": "http://localhost:8506", "orders_port": 8600,
+ "machine": "$(enrol_machine "$key" '"initiator"')", "key_file": "accounting.pem", "assets": {$assets},
+ "nodes": {"litecoin": "http://10.0.0.5:8332", "litecoin_cookie_file": "node.login", "ethereum": "http://10.0.0.5:8545"}}
+JSON
+  on exchange "PYTHONPATH=$demo/examples/exchange python3" <<PYTHON
+import json, time, outside
+world = outside.OutsideWorld(json.load(open("exchange.json"))["nodes"])
+world.pay("litecoin", "${own_addresses[0]}", 5 * 10**8)
+world.pay("ethereum", "${own_addresses[1]}", 20 * 10**18)
+time.sleep(10)
+PYTHON
+}
+
+# Proposes the documented policy of an exchange, for the test networks and without its token. It waits for a day.
+propose_policy() {
+  sed -E "/usdc/d; s|0\.5 bitcoin/btc|15 bitcoin/btc|; s|0\.0003 bitcoin|0.003 bitcoin|; s|bitcoin/btc|bitcoin/ltc|g; s/bitcoin/$network/g; s/ethereum/ethereum-dev/g
+    s/= 32/= 3/; s/of desk/of approvers/; s/[0-9a-f-]{36}/$ether_account/; s/\"ofac-sdn\", \"un\", \"eu\"/\"own\"/" "$repo/docs/operate/exchange.toml" |
+    on anna 'cat >exchange.toml'
+  agree "$(on anna 'strongroom policy propose exchange.toml' | grep -om1 "$uuid")"
+}
+
+next_morning() {
+  day=$((day + 1))
+  truncate -s $day "$work/clock/days"
+  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom compliance lists import own own.csv" >/dev/null
+  wait_until 'the list of the day is in the log' has_list_of_today
+}
+
+has_list_of_today() { api lists | grep "$(on server 'date -u +%F')"; }
+
+versions() {
+  local name
+  for name in server "${signers[@]}"; do
+    printf '%s %s, ' "$name" "$(on "$name" "dpkg-query -f '\${Version}' -W strongroom\$([ $name = server ] || echo -signer)")"
+  done
+}
+
+trade() {
+  on exchange "python3 $demo/examples/exchange/exchange.py exchange.json" | tee "$work/day"
+  diary "$(versions)$(grep '^paid' "$work/day" | tr -s ' ' | cut -d: -f1), and the books agree with both chains"
+}
+
+# switch_to FOLDER MACHINE…: updates or goes back, one machine after another, as docs/operate/updates.md says.
+switch_to() {
+  local name package
+  for name in "${@:2}"; do
+    case $name in server) package=strongroom ;; exchange) package='strongroom{,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
+    on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
+    [ "$name" != exchange ] || on exchange 'systemctl restart compliance program-1 program-2'
+    wait_until "\"strongroom check\" passes after $name" on server 'strongroom check'
+  done
+}
+
+propose_edition() { post proposals '{"subject":{"people":{"change-edition":{"edition":2}}}}'; }
+
+has_edition_2() { api charter | grep '"edition":2'; }
+
+edition_is_refused() {
+  local answer
+  answer=$(propose_edition)
+  [ "$(field rule <<<"$answer")" = edition ] || die "edition 2 was not refused: $answer"
+  diary "edition 2 is refused: $(field detail <<<"$answer")"
+}
+
+give_long_label() { post labels "{\"labelled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
+
+# audit FOLDER: verifies the whole log with the audit tool of these packages.
+audit() {
+  on server "dpkg-deb -x $1/strongroom-replay_*.deb audit; systemctl start strongroom-backup
+    audit/usr/bin/strongroom-replay verify /var/backups/strongroom/log.db --genesis $genesis" 2>&1
+}
+
+open_exchange() {
+  prepare_institution >/dev/null
+  boot_exchange >/dev/null
+  make_cards
+  make_charter '--node ethereum-dev=http://10.0.0.5:8545'
+  start_institution
+  genesis=$(grep -om1 '[0-9a-f]\{64\}' "$work/found" | head -1)
+  start_compliance
+  prepare_accounting
+  start_programs
+  propose_policy
+  diary 'installed on eleven machines, with two wallets, an observer and two programs that approve'
+}
+
+rehearse() {
+  local proposal
+  open_exchange
+  next_morning; trade
+  give_long_label | grep -v '"rule"' >/dev/null
+  edition_is_refused
+
+  next_morning; switch_to /packages/next zurich-1 zurich-2; trade
+
+  next_morning; switch_to /packages/next geneva-1 server exchange; trade
+  edition_is_refused
+
+  next_morning; switch_to /packages/next geneva-2; trade
+  give_long_label | grep -v '"rule"' >/dev/null
+  diary 'all programs know the new rule, but the old one is still in force'
+
+  # The way back stays open while people decide about the edition.
+  next_morning
+  proposal=$(propose_edition | field proposal)
+  on ben "strongroom approve $proposal --yes" >/dev/null
+  switch_to /packages server exchange "${signers[@]}"
+  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die 'the old server has begun edition 2'
+  diary "went back while edition 2 had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
+  trade
+  diary "the old audit tool: $(audit /packages | tail -n 1)"
+
+  next_morning; switch_to /packages/next "${signers[@]}" server exchange; trade
+
+  next_morning
+  agree "$(propose_edition | field proposal)"
+  wait_until 'the charter shows edition 2' has_edition_2
+  diary "edition 2 is approved. The new rule refuses: $(give_long_label | field detail)"
+  trade
+  audit /packages/next >"$work/audit"
+  diary "the new audit tool: $(tail -n 1 "$work/audit")"
+  ! audit /packages >"$work/audit" || die 'the old audit tool accepts edition 2'
+  diary "the old audit tool: $(grep -m1 'needs release' "$work/audit")"
+
+  on geneva-2 'apt-get install --allow-downgrades /packages/strongroom-signer_*.deb' >/dev/null
+  wait_until 'the old signer names the release that it needs' on geneva-2 'journalctl -u strongroom-signer | grep "needs release 2.0"'
+  switch_to /packages/next geneva-2
+  diary 'an old signer named the release that it needs, and went on after its update'
+  destroy_machines
+}

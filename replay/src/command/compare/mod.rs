@@ -1,0 +1,231 @@
+//! `compare`: compares the server's read model with its log. A new read model is computed from the log, and then
+//! the server's is compared with it, row by row. Both could have the same mistake, because the same code
+//! computes them. So the new one is first checked against the audited state and the journal entries.
+
+mod rows;
+
+use super::rebuild::rebuild;
+use crate::output::{Output, print_line};
+use crate::pins::PinnedLog;
+use clap::Args;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::path::PathBuf;
+use strongroom_domain::{State, account::LedgerAccount};
+use strongroom_projections::{
+    ACCOUNTS, DEPOSITS, HOLDINGS, HOLDS, PROPOSALS, QueryError, ReadOnly, Row, Sides, TRANSFERS,
+    View, WALLETS,
+};
+use strongroom_replay::{Fault, Finding, Totals, Verifier};
+
+#[derive(Args)]
+pub(crate) struct Compare {
+    #[command(flatten)]
+    log: PinnedLog,
+    /// The server's read model (`read.db`)
+    read_model: PathBuf,
+    /// Folder for a temporary read model, which needs as much space as the server's
+    #[arg(long, value_name = "DIR", default_value_os_t = std::env::temp_dir())]
+    scratch: PathBuf,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct Difference {
+    subject: String,
+    /// What follows from the log; `None` if the thing should not exist.
+    log: Option<String>,
+    /// What the read model contains; `None` if it doesn't have the thing.
+    read_model: Option<String>,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+struct Comparison {
+    /// The read model's last entry.
+    position: u64,
+    /// The hash of that entry.
+    leaf: String,
+    /// How many rows of the read model were compared.
+    rows: usize,
+    differences: Vec<Difference>,
+}
+
+/// Compares the new read model with the state of the audited log.
+struct StateComparison {
+    /// The rows that the log demands, by what they are about. A row is removed when it is found in the read model.
+    expected: BTreeMap<String, String>,
+    differences: Vec<Difference>,
+}
+
+impl Compare {
+    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+        let model = ReadOnly::open(&self.read_model).map_err(Finding::unreadable)?;
+        // One view is one snapshot of the read model, even if reading the log takes long.
+        let comparison =
+            model.view(|view| Ok(self.compare(view))).map_err(Finding::unreadable)??;
+        let Comparison { position, leaf, rows, differences } = &comparison;
+        let verdict = if differences.is_empty() { "ok" } else { Fault::Differs.name() };
+        output.print(&serde_json::json!({ "verdict": verdict, "comparison": comparison }), || {
+            for Difference { subject, log, read_model } in differences {
+                let log = log.as_deref().unwrap_or("nothing");
+                let model = read_model.as_deref().unwrap_or("nothing");
+                print_line(&format!(
+                    "{subject}: the log has {log}, but the read model has {model}"
+                ));
+            }
+            print_line(&format!("compared {rows} rows at {position}:{leaf}"));
+            match differences.len() {
+                0 => print_line("OK the read model matches the log"),
+                count => print_line(&format!("FAULT {verdict}: {count} rows differ from the log")),
+            }
+        });
+        Ok(if differences.is_empty() { 0 } else { Fault::Differs.exit_code() })
+    }
+
+    /// Compares a read model with the log up to the read model's last entry.
+    fn compare(&self, live: &View<'_>) -> Result<Comparison, Finding> {
+        let head = live.head().map_err(Finding::unreadable)?;
+        let position = head.position.get();
+        let folder = tempfile::tempdir_in(&self.scratch);
+        let folder = folder.map_err(|error| Finding::io(&self.scratch, error))?;
+        let path = folder.path().join("read.db");
+        let verifier = rebuild(&self.log, &path, head.position)?;
+        // Of different logs, every row would differ.
+        if verifier.head() != head {
+            let message =
+                format!("the read model is at entry {head}, but the log has {}", verifier.head());
+            return Err(Finding::at(Fault::Differs, position, message));
+        }
+        let mut comparison =
+            StateComparison { expected: expected_rows(&verifier), differences: Vec::new() };
+        let fresh = ReadOnly::open(&path).map_err(|error| Finding::io(&path, error))?;
+        let compared = fresh.view(|fresh| {
+            comparison.check_all(fresh)?;
+            let mut differences = comparison.finish();
+            let rows = rows::compare(fresh, live, &mut differences)?;
+            Ok(Comparison { position, leaf: head.leaf.to_string(), rows, differences })
+        });
+        compared.map_err(Finding::unreadable)
+    }
+}
+
+/// What the read model must contain, according to the state and the journal entries of the audited
+/// log.
+fn expected_rows(verifier: &Verifier) -> BTreeMap<String, String> {
+    let State { accounts, wallets, transfers, proposals, deposits, .. } = verifier.state();
+    let mut rows = BTreeMap::new();
+    for (id, account) in accounts {
+        let Ok(claim) = account.claim() else { continue };
+        let figures =
+            describe_balance(&claim.asset, &claim.total, &claim.pending(), &claim.available());
+        rows.insert(format!("account {id}"), format!("{figures}, shortfall {}", claim.shortfall));
+        for part in ["claim", "shortfall"] {
+            rows.insert(format!("{part} of account {id}"), describe_totals(Totals::default()));
+        }
+        for (transfer, amount) in &claim.holds {
+            rows.insert(format!("hold of account {id} for {transfer}"), amount.to_string());
+        }
+    }
+    for id in wallets.keys() {
+        rows.insert(format!("fees of wallet {id}"), describe_totals(Totals::default()));
+    }
+    for (asset, account, totals) in verifier.books().accounts() {
+        let subject = match account {
+            LedgerAccount::Client(id) => format!("claim of account {id}"),
+            LedgerAccount::Shortfall(id) => format!("shortfall of account {id}"),
+            LedgerAccount::Custody(id) => format!("{asset} in custody of wallet {id}"),
+            LedgerAccount::Fees(id) => format!("fees of wallet {id}"),
+            // No report has it, because it is zero after each entry.
+            LedgerAccount::Clearing => continue,
+        };
+        rows.insert(subject, describe_totals(totals));
+    }
+    for (id, transfer) in transfers {
+        rows.insert(format!("transfer {id}"), transfer.name().to_owned());
+    }
+    for (id, proposal) in proposals {
+        rows.insert(format!("proposal {id}"), proposal.name().to_owned());
+    }
+    for (id, deposit) in deposits {
+        rows.insert(format!("deposit {id}"), deposit.name().to_owned());
+    }
+    rows
+}
+
+fn describe_balance(
+    asset: &dyn Display,
+    total: &dyn Display,
+    pending: &dyn Display,
+    available: &dyn Display,
+) -> String {
+    format!("{total} of {asset}, pending {pending}, available {available}")
+}
+
+fn describe_totals(totals: Totals) -> String {
+    format!("debits {}, credits {}", totals.debits, totals.credits)
+}
+
+impl StateComparison {
+    fn check_all(&mut self, view: &View<'_>) -> Result<(), QueryError> {
+        view.each(&ACCOUNTS, |row| {
+            let [asset, total, pending, available, shortfall] =
+                ["asset", "total", "pending", "available", "shortfall"].map(|name| row.text(name));
+            let figures = describe_balance(&asset, &total, &pending, &available);
+            let account = row.text("account");
+            self.check(format!("account {account}"), format!("{figures}, shortfall {shortfall}"));
+            self.check(format!("claim of account {account}"), booked_totals(row, "claim_booked")?);
+            let booked_shortfall = booked_totals(row, "shortfall_booked")?;
+            self.check(format!("shortfall of account {account}"), booked_shortfall);
+            Ok(())
+        })?;
+        view.each(&HOLDS, |row| {
+            let account = row.text("account");
+            let transfer = row.text("transaction");
+            let subject = format!("hold of account {account} for {transfer}");
+            self.check(subject, row.text("amount").to_owned());
+            Ok(())
+        })?;
+        view.each(&WALLETS, |row| {
+            let subject = format!("fees of wallet {}", row.text("wallet"));
+            self.check(subject, booked_totals(row, "fees")?);
+            Ok(())
+        })?;
+        view.each(&HOLDINGS, |row| {
+            let subject =
+                format!("{} in custody of wallet {}", row.text("asset"), row.text("wallet"));
+            self.check(subject, booked_totals(row, "custody")?);
+            Ok(())
+        })?;
+        for (report, subject, key) in [
+            (&TRANSFERS, "transfer", "transaction"),
+            (&PROPOSALS, "proposal", "proposal"),
+            (&DEPOSITS, "deposit", "deposit"),
+        ] {
+            view.each(report, |row| {
+                self.check(format!("{subject} {}", row.text(key)), row.text("state").to_owned());
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+
+    fn check(&mut self, subject: String, read_model: String) {
+        let log = self.expected.remove(&subject);
+        if log.as_ref() != Some(&read_model) {
+            self.differences.push(Difference { subject, log, read_model: Some(read_model) });
+        }
+    }
+
+    /// Adds a difference for everything that the read model doesn't have.
+    fn finish(mut self) -> Vec<Difference> {
+        for (subject, log) in self.expected {
+            self.differences.push(Difference { subject, log: Some(log), read_model: None });
+        }
+        self.differences
+    }
+}
+
+fn booked_totals(row: &Row, column: &str) -> Result<String, QueryError> {
+    let Sides { debits, credits } = row.read(column)?;
+    Ok(describe_totals(Totals { debits, credits }))
+}

@@ -1,0 +1,434 @@
+//! Tells the history of a key, signer or wallet: who could use it when, and who agreed. A key, its holders and its
+//! wallet are in each other's histories. Transfers have their own.
+
+use super::{
+    ChapterTitle, Fact, Narrator, Story, SubjectState,
+    narrator::{listed, with_details},
+};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Event, FreezeId, KeyId, ProposalId, RecordedEvent, SignerId, State, Stream, TransferId,
+    WalletId,
+    charter::{CharterEvent, SignerChange},
+    freeze::{FreezeEvent, FreezeScope},
+    key::{ActiveKey, Key, KeyEvent},
+    labels::{LabelEvent, Labelled},
+    proposal::{KeyCeremony, ProposalEvent, ReleaseKey, ReleaseSigner, Rename, Subject},
+    signer::SignerEvent,
+    transfer::{MoveRequested, TransferEvent},
+    wallet::{Rotation, RotationApproved, WalletEvent},
+};
+
+pub(super) struct CustodyStory {
+    /// The key, signer or wallet that the history is about.
+    subject: Stream,
+    /// The present users of every key in the log.
+    keys: BTreeMap<KeyId, KeyUsers>,
+    /// The proposals, freezes and moves that the history has told so far.
+    proposals: BTreeSet<ProposalId>,
+    freezes: BTreeSet<FreezeId>,
+    moves: BTreeSet<TransferId>,
+}
+
+#[derive(Default)]
+struct KeyUsers {
+    holders: BTreeSet<SignerId>,
+    wallet: Option<WalletId>,
+}
+
+impl KeyUsers {
+    /// Returns `true` for the streams of the key `id`, of its holders and of its wallet.
+    fn include(&self, id: KeyId, stream: Stream) -> bool {
+        stream == Stream::Key(id)
+            || self.wallet.map(Stream::Wallet) == Some(stream)
+            || matches!(stream, Stream::Signer(signer) if self.holders.contains(&signer))
+    }
+}
+
+impl Story for CustodyStory {
+    fn tell(&mut self, narrator: Narrator<'_>, recorded_event: RecordedEvent<'_>) -> Option<Fact> {
+        let text = match (recorded_event.stream, recorded_event.event) {
+            (Stream::Key(id), Event::Key(event)) => self.tell_key(narrator, id, event)?,
+            (Stream::Proposal(id), Event::Proposal(event)) => {
+                self.tell_proposal(narrator, id, event)?
+            }
+            (Stream::Wallet(id), Event::Wallet(event)) => self.tell_wallet(narrator, id, event)?,
+            (Stream::Freezes, Event::Freeze(event)) => {
+                self.concerns_freeze(event).then(|| narrator.freeze(event))?
+            }
+            (stream @ Stream::Signer(id), Event::Signer(event)) if self.concerns(stream) => {
+                self.describe_signer(narrator, id, event)?
+            }
+            (_, Event::Charter(CharterEvent::SignersChanged(changed))) => {
+                let signer = changed.change.signer();
+                let verb = match changed.change {
+                    SignerChange::Enrol(_) => "enrolled",
+                    SignerChange::Retire { .. } => "retired",
+                };
+                self.concerns(Stream::Signer(signer))
+                    .then(|| format!("A quorum {verb} signer {signer}."))?
+            }
+            (Stream::Transfer(id), Event::Transfer(event)) => {
+                self.tell_move(narrator, id, event)?
+            }
+            (_, Event::Label(LabelEvent::LabelChanged(changed)))
+                if self.concerns_label(changed.labelled) =>
+            {
+                let labelled = changed.labelled;
+                format!(
+                    "From now on {} {} is called {}.",
+                    labelled.kind(),
+                    labelled.id(),
+                    changed.label
+                )
+            }
+            _ => return None,
+        };
+        Some(Fact::new(ChapterTitle::Custody, recorded_event.event, &text))
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "other streams have no such history")]
+    fn subject_state(&self, state: &State) -> Option<SubjectState> {
+        let (name, labelled) = match self.subject {
+            Stream::Key(id) => (state.keys.get(&id)?.name(), None),
+            Stream::Signer(id) => (state.signers.get(&id)?.name(), Some(Labelled::Signer(id))),
+            Stream::Wallet(id) => (wallet_state(state, id)?, Some(Labelled::Wallet(id))),
+            _ => return None,
+        };
+        let label =
+            labelled.and_then(|labelled| state.labels.of(labelled)).map(ToString::to_string);
+        Some(SubjectState { state: name, label, waiting: None })
+    }
+}
+
+fn wallet_state(state: &State, id: WalletId) -> Option<&'static str> {
+    let holding = state.wallets.get(&id)?.holding().ok()?;
+    let key = state.keys.get(&holding.key).and_then(|key| key.existing().ok());
+    Some(match (&holding.rotation, key.is_some_and(|key| key.retired)) {
+        (_, true) => "given up, its key is retired",
+        (Some(_), false) => "given up",
+        (None, false) => "open",
+    })
+}
+
+impl CustodyStory {
+    pub(super) const fn new(subject: Stream) -> Self {
+        Self {
+            subject,
+            keys: BTreeMap::new(),
+            proposals: BTreeSet::new(),
+            freezes: BTreeSet::new(),
+            moves: BTreeSet::new(),
+        }
+    }
+
+    /// Returns `true` for the subject, and for what a key connects with it. A signer's history leaves other signers out.
+    fn concerns(&self, stream: Stream) -> bool {
+        let are_signers = matches!((self.subject, stream), (Stream::Signer(_), Stream::Signer(_)));
+        let connects = |(id, users): (&KeyId, &KeyUsers)| {
+            users.include(*id, self.subject) && users.include(*id, stream)
+        };
+        stream == self.subject || (!are_signers && self.keys.iter().any(connects))
+    }
+
+    fn concerns_label(&self, labelled: Labelled) -> bool {
+        match labelled {
+            Labelled::Wallet(id) => self.concerns(Stream::Wallet(id)),
+            Labelled::Signer(id) => self.concerns(Stream::Signer(id)),
+            Labelled::Client(_) | Labelled::Account(_) => false,
+        }
+    }
+
+    fn concerns_freeze(&mut self, event: &FreezeEvent) -> bool {
+        match event {
+            FreezeEvent::Set(set) => {
+                matches!(set.scope, FreezeScope::Wallet(id) if self.concerns(Stream::Wallet(id)))
+                    && self.freezes.insert(set.freeze)
+            }
+            FreezeEvent::Lifted(lifted) => self.freezes.remove(&lifted.freeze),
+        }
+    }
+
+    fn tell_key(&mut self, narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<String> {
+        // A signer that joins confirms its share before it holds the key.
+        let was_relevant = self.concerns(Stream::Key(id))
+            || matches!(event, KeyEvent::EpochConfirmed(confirmed) if self.subject == Stream::Signer(confirmed.signer));
+        let users = self.keys.entry(id).or_default();
+        let mut details = Vec::new();
+        if let Key::Requested(requested) = narrator.state.keys.get(&id)? {
+            users.holders = requested.plan.participants.iter().copied().collect();
+        }
+        if let KeyEvent::Assigned(assigned) = event {
+            users.wallet = Some(assigned.wallet);
+        }
+        if let KeyEvent::EpochAdvanced(advanced) = event {
+            let holders = advanced.holders.values().copied().collect();
+            let left = users.holders.difference(&holders);
+            details.extend(left.map(|signer| format!("Signer {signer} no longer holds it.")));
+            let joined = holders.difference(&users.holders);
+            details.extend(joined.map(|signer| format!("Signer {signer} joins.")));
+        }
+        if let KeyEvent::Activated(_) | KeyEvent::Assigned(_) | KeyEvent::EpochAdvanced(_) = event {
+            let key = narrator.state.keys.get(&id)?.existing().ok()?;
+            users.holders = key.signers().into_iter().collect();
+            details.push(format!("These signers hold it: {}.", listed(&users.holders)));
+        }
+        if !was_relevant && !self.concerns(Stream::Key(id)) {
+            return None;
+        }
+        Some(with_details(describe_key(narrator, id, event)?, details))
+    }
+
+    fn describe_signer(
+        &self,
+        narrator: Narrator<'_>,
+        id: SignerId,
+        event: &SignerEvent,
+    ) -> Option<String> {
+        Some(match event {
+            SignerEvent::Enrolled(enrolled) => {
+                format!(
+                    "Signer {id} is in the charter, with identity key {}.",
+                    enrolled.identity_key
+                )
+            }
+            SignerEvent::Quarantined(quarantined) => {
+                let heading = format!(
+                    "{} quarantined signer {id}: {:?}\nFrom now on no other signer works with it.",
+                    narrator.person(quarantined.person),
+                    quarantined.reason
+                );
+                let held = self.keys.iter().filter(|(_, users)| users.holders.contains(&id));
+                with_details(
+                    heading,
+                    held.map(|(key, users)| {
+                        let count = users.holders.len();
+                        let wallet = users.wallet.map(|wallet| format!(" of wallet {wallet}"));
+                        format!(
+                            "It is one of {count} holders of key {key}{}.",
+                            wallet.unwrap_or_default()
+                        )
+                    }),
+                )
+            }
+            SignerEvent::Released(_) => format!("A quorum ended the quarantine of signer {id}."),
+            SignerEvent::Visited(visited) => {
+                let people = listed(visited.custodians.iter().map(|id| narrator.person(*id)));
+                format!(
+                    "Visit {}: {people} unlocked signer {id} on {}.",
+                    visited.number, visited.at
+                )
+            }
+            SignerEvent::Reached(_) | SignerEvent::Lost(_) => return None,
+        })
+    }
+
+    /// Tells that an internal move begins, and if it comes to nothing. Its own history has the rest.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most events are steps of a payment")]
+    fn tell_move(
+        &mut self,
+        narrator: Narrator<'_>,
+        id: TransferId,
+        event: &TransferEvent,
+    ) -> Option<String> {
+        match event {
+            TransferEvent::MoveRequested(MoveRequested { intent, internal })
+                if self.concerns(Stream::Wallet(intent.wallet)) =>
+            {
+                self.moves.insert(id);
+                Some(format!(
+                    "The server moves {} from wallet {} to wallet {}. For its history run: explain {id}.",
+                    narrator.quantity(intent.amount, intent.asset),
+                    intent.wallet,
+                    internal.to
+                ))
+            }
+            TransferEvent::Reorganised(_) if self.moves.contains(&id) => {
+                Some(format!("According to the server, a reorganisation undid move {id}."))
+            }
+            TransferEvent::Failed(_)
+            | TransferEvent::Lapsed(_)
+            | TransferEvent::Abandoned(_)
+            | TransferEvent::Stopped(_) => {
+                self.moves.remove(&id).then(|| format!("Move {id} ended, and moved nothing."))
+            }
+            _ => None,
+        }
+    }
+
+    fn tell_proposal(
+        &mut self,
+        narrator: Narrator<'_>,
+        id: ProposalId,
+        event: &ProposalEvent,
+    ) -> Option<String> {
+        let ProposalEvent::Opened(opened) = event else {
+            return self.proposals.contains(&id).then(|| narrator.proposal(event));
+        };
+        let question = self.question(&opened.subject)?;
+        self.proposals.insert(id);
+        Some(format!("Proposal {id}: {question}\n{}", narrator.proposal(event)))
+    }
+
+    /// The question to the quorum, or `None` if it is about something else.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most kinds are about something else")]
+    fn question(&self, subject: &Subject) -> Option<String> {
+        let is_subject = |signer: &SignerId| self.subject == Stream::Signer(*signer);
+        Some(match subject {
+            Subject::KeyCeremony(KeyCeremony { plan, .. })
+                if self.concerns(Stream::Key(plan.key))
+                    || plan.participants.iter().any(is_subject) =>
+            {
+                format!("may key {} be created ({})?", plan.key, plan.protocol.name())
+            }
+            Subject::ChangeKey(change) => {
+                let joining = change.joining.map(|joining| joining.signer);
+                if !self.concerns(Stream::Key(change.key)) && !joining.iter().any(is_subject) {
+                    return None;
+                }
+                let leaves = change.dropped.iter().map(|id| format!("Signer {id} would leave."));
+                let joins = joining.map(|id| format!("Signer {id} would join."));
+                with_details(format!("may key {} get new shares?", change.key), leaves.chain(joins))
+            }
+            Subject::Signers(change) if self.concerns(Stream::Signer(change.signer())) => {
+                format!("{} {}?", change.name(), change.signer())
+            }
+            Subject::ReleaseSigner(ReleaseSigner { signer })
+                if self.concerns(Stream::Signer(*signer)) =>
+            {
+                format!("may the quarantine of signer {signer} end?")
+            }
+            Subject::ReleaseKey(ReleaseKey { key }) if self.concerns(Stream::Key(*key)) => {
+                format!("may the quarantine of key {key} end?")
+            }
+            Subject::Rotate(Rotation { wallet, successor, .. })
+                if self.concerns(Stream::Wallet(*wallet))
+                    || self.subject == Stream::Wallet(*successor) =>
+            {
+                format!("may all of wallet {wallet} move to {successor}, and its key be retired?")
+            }
+            Subject::Rename(Rename { labelled, label }) if self.concerns_label(*labelled) => {
+                format!("may {} {} be called {label}?", labelled.kind(), labelled.id())
+            }
+            _ => return None,
+        })
+    }
+
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most events are about single payments")]
+    fn tell_wallet(
+        &self,
+        narrator: Narrator<'_>,
+        id: WalletId,
+        event: &WalletEvent,
+    ) -> Option<String> {
+        let key = narrator.state.wallets.get(&id)?.holding().ok()?.key;
+        if !self.concerns(Stream::Wallet(id)) && !self.concerns(Stream::Key(key)) {
+            return None;
+        }
+        Some(match event {
+            WalletEvent::Created(created) => format!(
+                "Wallet {id} was created on {}.\nFor the history of its key run: explain key-{key}.",
+                created.network
+            ),
+            WalletEvent::RotationApproved(approved) => describe_rotation(narrator, approved)?,
+            WalletEvent::Swept(swept) => {
+                let heading = format!("Sweep {} was booked:", swept.transfer);
+                narrator.journal(heading, swept.asset, &swept.entries)
+            }
+            WalletEvent::AccountNoncesSkipped(skipped) => format!(
+                "Transactions that this log doesn't contain used the account nonces of wallet {id} \
+                 below {}. A quorum confirmed it: somebody else has the key.",
+                skipped.next
+            ),
+            _ => return None,
+        })
+    }
+}
+
+fn describe_rotation(narrator: Narrator<'_>, approved: &RotationApproved) -> Option<String> {
+    let Rotation { wallet, successor, fees_from, fee_cap, fee_total } = &approved.rotation;
+    let holding = narrator.state.wallets.get(successor)?.holding().ok()?;
+    let key = narrator.state.keys.get(&holding.key).and_then(|key| key.existing().ok());
+    Some(format!(
+        "A quorum gave the wallet up, at the request of {} in proposal {}.\n\
+         Everything in wallet {wallet} moves to wallet {successor}.\n\
+         Key {} signs for the new wallet. These signers hold it: {}.\n\
+         Each sweep may cost up to {} in fees, and all together up to {}. Account {fees_from} pays.",
+        narrator.person(approved.maker),
+        approved.proposal,
+        holding.key,
+        listed(key.map(ActiveKey::signers).unwrap_or_default()),
+        narrator.quantity(*fee_cap, holding.network.native_asset()),
+        narrator.quantity(*fee_total, holding.network.native_asset())
+    ))
+}
+
+fn describe_key(narrator: Narrator<'_>, id: KeyId, event: &KeyEvent) -> Option<String> {
+    let confirms = |signer: SignerId| format!("Signer {signer} confirmed with its signature that");
+    let share = |epoch| format!("its share of epoch {epoch} of key {id}");
+    Some(match event {
+        KeyEvent::CeremonyRequested(_) => format!("Key {id} was requested."),
+        KeyEvent::CeremonyApproved(_) => format!("Signers may create key {id}."),
+        KeyEvent::RoundPublished(_) => return None,
+        KeyEvent::Confirmed(confirmed) => {
+            format!("{} it computed key {id}.", confirms(confirmed.signer))
+        }
+        KeyEvent::CeremonyFailed(failed) => {
+            format!("Key {id} was not created: {:?}", failed.reason)
+        }
+        KeyEvent::Activated(activated) => {
+            format!("Key {id} was created. Its public key is {}.", activated.public_key)
+        }
+        KeyEvent::Proven(proven) => {
+            format!("Key {id} signed a spend proof with the shares of epoch {}.", proven.epoch)
+        }
+        KeyEvent::CosignerProven(proven) => {
+            format!("Cosigner {} of key {id} signed a spend proof with its own key.", proven.place)
+        }
+        KeyEvent::Assigned(assigned) => format!("Key {id} signs for wallet {}.", assigned.wallet),
+        KeyEvent::ChangeRequested(requested) => {
+            let maker = narrator.person(requested.maker);
+            format!("{maker} requested new shares of key {id}, as epoch {}.", requested.epoch)
+        }
+        KeyEvent::ChangeApproved(approved) => {
+            format!("Signers may create the shares of epoch {} of key {id}.", approved.epoch)
+        }
+        KeyEvent::ChangeRetried(retried) => {
+            format!("Signers try again as epoch {}, after: {:?}", retried.epoch, retried.reason)
+        }
+        KeyEvent::EpochConfirmed(confirmed) => {
+            format!("{} it has {}.", confirms(confirmed.signer), share(confirmed.epoch))
+        }
+        KeyEvent::ChangeFailed(failed) => format!(
+            "The shares of epoch {} were given up: {:?}\nThe previous shares still sign.",
+            failed.epoch, failed.reason
+        ),
+        KeyEvent::EpochAdvanced(advanced) => format!(
+            "From now on the shares of epoch {} sign for key {id}. Its public key and addresses \
+             stay. Older shares are useless together with the new ones.",
+            advanced.epoch
+        ),
+        KeyEvent::Quarantined(quarantined) => with_details(
+            format!("Key {id} was quarantined: {:?}", quarantined.reason),
+            quarantined.culprit.map(|culprit| format!("Another signer blames signer {culprit}.")),
+        ),
+        KeyEvent::Halted(halted) => {
+            format!("{} quarantined key {id}: {:?}", narrator.person(halted.person), halted.reason)
+        }
+        KeyEvent::Released(_) => format!("A quorum ended the quarantine of key {id}."),
+        KeyEvent::BackedUp(backup) => format!(
+            "{} any {} of {} officers can restore {}.",
+            confirms(backup.signer),
+            backup.threshold,
+            backup.officers.len(),
+            share(backup.epoch)
+        ),
+        KeyEvent::RecoveryDrilled(drill) => format!(
+            "{} the pieces of {} officers restore {}.",
+            confirms(drill.signer),
+            drill.officers.len(),
+            share(drill.epoch)
+        ),
+        KeyEvent::Retired(_) => format!("Key {id} was retired: only remainders are in its wallet."),
+    })
+}

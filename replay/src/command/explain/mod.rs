@@ -1,0 +1,245 @@
+//! `explain`: tells the history of a transfer, key, signer or wallet for non-technical readers, with the entry that
+//! proves each part. The events of a history are in several streams. A *story* finds and describes them while the log is
+//! verified.
+
+mod custody;
+mod narrator;
+mod payment;
+mod transfer;
+
+use crate::output::{Output, print_line, warn_if_unpinned};
+use crate::pins::PinnedLog;
+use clap::Args;
+use custody::CustodyStory;
+use narrator::Narrator;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use strongroom_domain::{Digest, Event, Head, RecordedEvent, State, Stream, Timestamp};
+use strongroom_ledger::TreeHead;
+use strongroom_replay::{Fault, Finding};
+use transfer::TransferStory;
+
+#[derive(Args)]
+pub(crate) struct Explain {
+    /// A transfer's id, `key-<id>`, `signer-<id>` or `wallet-<id>`
+    #[arg(value_name = "TRANSFER", value_parser = parse_subject)]
+    subject: Stream,
+    #[command(flatten)]
+    log: PinnedLog,
+}
+
+fn parse_subject(text: &str) -> Result<Stream, String> {
+    match text.parse() {
+        Ok(
+            stream @ (Stream::Key(_) | Stream::Signer(_) | Stream::Wallet(_) | Stream::Transfer(_)),
+        ) => Ok(stream),
+        _ => text.parse().map(Stream::Transfer).map_err(|error| error.to_string()),
+    }
+}
+
+trait Story {
+    /// Describes an event, or returns `None` if it is about something else. Must get all events of the log, in order.
+    fn tell(&mut self, narrator: Narrator<'_>, recorded_event: RecordedEvent<'_>) -> Option<Fact>;
+
+    /// The subject's state at the end of the log. `None` if the log doesn't have the subject.
+    fn subject_state(&self, state: &State) -> Option<SubjectState>;
+}
+
+#[derive(Serialize)]
+struct SubjectState {
+    /// One word, such as `confirmed`.
+    state: &'static str,
+    label: Option<String>,
+    /// The check of compliance that a transfer is waiting for.
+    waiting: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Explanation {
+    subject: Stream,
+    #[serde(flatten)]
+    subject_state: SubjectState,
+    log: String,
+    /// The log's name in checkpoints and receipts.
+    origin: String,
+    /// The leaf of entry 1.
+    genesis: Digest,
+    /// The last entry that was verified.
+    head: Head,
+    tree: TreeHead,
+    chapters: Vec<Chapter>,
+}
+
+/// The titles of chapters, in their order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum ChapterTitle {
+    Request,
+    Approval,
+    Transaction,
+    End,
+    Custody,
+}
+
+impl ChapterTitle {
+    const fn text(self) -> &'static str {
+        match self {
+            Self::Request => "Request and policy",
+            Self::Approval => "Approvals",
+            Self::Transaction => "Transactions and their signers",
+            Self::End => "Outcome",
+            Self::Custody => "Who could sign, and who agreed",
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct Chapter {
+    title: &'static str,
+    decisions: Vec<Decision>,
+}
+
+/// An entry of the log, with those of its events that belong to the history.
+#[derive(Serialize)]
+struct Decision {
+    /// `GET /api/v1/receipts/{position}` of the server returns a proof of this entry.
+    position: u64,
+    leaf: Digest,
+    /// From the server's clock.
+    time: Timestamp,
+    /// The name of the command that was decided.
+    command: String,
+    facts: Vec<Fact>,
+}
+
+/// An event.
+#[derive(Serialize)]
+struct Fact {
+    /// The stored type of the event.
+    event: &'static str,
+    /// The first line says what happened, the others give details.
+    lines: Vec<String>,
+    /// The exact text that a person signed.
+    statement: Option<String>,
+    /// The event's JSON in the log.
+    fields: serde_json::Value,
+    #[serde(skip)]
+    chapter: ChapterTitle,
+}
+
+impl Fact {
+    fn new(chapter: ChapterTitle, event: &Event, text: &str) -> Self {
+        let fields = event.encode().and_then(|fields| serde_json::from_slice(&fields));
+        let lines = text.lines().map(str::to_owned).collect();
+        Self {
+            event: event.kind(),
+            lines,
+            statement: None,
+            fields: fields.unwrap_or_default(),
+            chapter,
+        }
+    }
+}
+
+impl Explain {
+    pub(crate) fn run(&self, output: &Output) -> Result<u8, Finding> {
+        let explanation = if let Stream::Transfer(id) = self.subject {
+            self.explain(TransferStory::new(id))?
+        } else {
+            self.explain(CustodyStory::new(self.subject))?
+        };
+        output.print(&explanation, || {
+            print_explanation(&explanation);
+            warn_if_unpinned(&self.log.pins);
+        });
+        Ok(0)
+    }
+
+    fn explain(&self, mut story: impl Story) -> Result<Explanation, Finding> {
+        let subject = self.subject;
+        let mut genesis = None;
+        let mut chapters = BTreeMap::<ChapterTitle, Vec<Decision>>::new();
+        let verifier = self.log.walk_all(|checked| {
+            let leaf = checked.recorded.head.leaf;
+            genesis.get_or_insert(leaf);
+            let narrator =
+                Narrator { state: checked.verifier.state(), charter: checked.verifier.charter()? };
+            let mut chapter = None;
+            let mut facts = Vec::new();
+            for recorded_event in checked.recorded.each() {
+                let Some(fact) = story.tell(narrator, recorded_event) else { continue };
+                // A decision stays together, in the chapter of the subject's own event if it has one.
+                if chapter.is_none() || recorded_event.stream == subject {
+                    chapter = Some(fact.chapter);
+                }
+                facts.push(fact);
+            }
+            if let Some(chapter) = chapter {
+                let position = checked.position();
+                let command = checked.command_name().to_owned();
+                let decision =
+                    Decision { position, leaf, time: checked.recorded.time, command, facts };
+                chapters.entry(chapter).or_default().push(decision);
+            }
+            Ok(())
+        })?;
+        let not_there = || Finding::of(Fault::NotThere, format!("{subject} is not in this log"));
+        let charter = verifier.charter()?;
+        let chapters = chapters
+            .into_iter()
+            .map(|(title, decisions)| Chapter { title: title.text(), decisions });
+        Ok(Explanation {
+            subject,
+            subject_state: story.subject_state(verifier.state()).ok_or_else(not_there)?,
+            log: charter.log.to_string(),
+            origin: charter.origin(),
+            genesis: genesis.unwrap_or_default(),
+            head: verifier.head(),
+            tree: verifier.tree(),
+            chapters: chapters.collect(),
+        })
+    }
+}
+
+fn print_explanation(explanation: &Explanation) {
+    let Explanation { subject, subject_state, log, origin, genesis, head, tree, chapters } =
+        explanation;
+    match &subject_state.label {
+        Some(label) => print_line(&format!("# {label} ({subject})\n")),
+        None => print_line(&format!("# {subject}\n")),
+    }
+    print_line(&format!("State: **{}**\n", subject_state.state));
+    if let Some(waiting) = &subject_state.waiting {
+        print_line(&format!("Waiting: {waiting}\n"));
+    }
+    print_line(&format!(
+        "Every line below is in the log of {origin}. Before this page was written, the whole log was \
+         verified: every signature, quorum and rule, as of its time. A number in brackets is an \
+         entry's position. Its time and command follow, and below what happened. Its receipt \
+         (`/api/v1/receipts/<number>`) proves the entry to anybody, without this program. Times are \
+         from the server's clock. People are known by id, because the log contains no names.\n\n\
+         Approvals have the approvers' own signatures, transactions those of the wallet's key, and \
+         shares those of their signers. Nothing can prove that a signer destroyed an old share. Only \
+         the server says who requested something, when, and what happened on the blockchain. This \
+         program doesn't ask a blockchain, but anybody can look up a transaction."
+    ));
+    for chapter in chapters {
+        print_line(&format!("\n## {}\n", chapter.title));
+        chapter.decisions.iter().for_each(print_decision);
+    }
+    print_line("\n## What was verified\n");
+    print_line(&format!("- log {log}, entry 1 has leaf {genesis}"));
+    print_line(&format!("- verified up to entry {} with leaf {}", head.position, head.leaf));
+    print_line(&format!("- Merkle tree of {} entries with root {}", tree.size, tree.root));
+}
+
+fn print_decision(decision: &Decision) {
+    print_line(&format!("[{}] {}  {}", decision.position, decision.time, decision.command));
+    for fact in &decision.facts {
+        print_line(&format!("    {}", fact.lines.join("\n        ")));
+        if let Some(statement) = &fact.statement {
+            print_line("        The signed statement, word for word:\n");
+            statement.lines().for_each(|line| print_line(&format!("            > {line}")));
+            print_line("");
+        }
+    }
+}

@@ -1,0 +1,152 @@
+//! The sentences that all histories have: about people, proposals, freezes and journal entries. In each text, the first
+//! line says what happened, and the others give details.
+
+use strongroom_domain::{
+    Amount, Asset, Bytes, PersonId, State,
+    account::JournalEntry,
+    approval_key::ApprovalKey,
+    charter::CharterInForce,
+    freeze::FreezeEvent,
+    labels::Labelled,
+    policy::{Quorum, Quorums},
+    proposal::{Opened, ProposalEvent, ProposedTransfer, Subject, Unusual},
+};
+use strongroom_replay::ledger_account;
+
+/// Describes events with the names, roles and tokens after their entry.
+#[derive(Clone, Copy)]
+pub(super) struct Narrator<'a> {
+    pub(super) state: &'a State,
+    pub(super) charter: &'a CharterInForce,
+}
+
+impl Narrator<'_> {
+    /// The log contains no names, only ids and roles.
+    pub(super) fn person(self, id: PersonId) -> String {
+        let roles = match self.charter.people.get(&id) {
+            Some(person) if person.program => "a program".to_owned(),
+            Some(person) => listed(person.roles.iter().map(|role| role.name())),
+            None => "no role in the charter".to_owned(),
+        };
+        format!("Person {id} ({roles})")
+    }
+
+    pub(super) fn label_and_id(self, labelled: Labelled) -> String {
+        match self.state.labels.of(labelled) {
+            Some(label) => format!("\"{label}\" ({})", labelled.id()),
+            None => labelled.id(),
+        }
+    }
+
+    pub(super) fn quantity(self, amount: Amount, asset: Asset) -> String {
+        self.charter.policy.tokens.quantity(amount, asset)
+    }
+
+    pub(super) fn journal(self, heading: String, asset: Asset, entries: &[JournalEntry]) -> String {
+        let lines = entries.iter().map(|entry| {
+            let amount = self.quantity(entry.amount, asset);
+            let debit = ledger_account(entry.debit);
+            let credit = ledger_account(entry.credit);
+            format!("- {amount}: debit {debit}, credit {credit} ({:?})", entry.purpose)
+        });
+        with_details(heading, lines)
+    }
+
+    pub(super) fn freeze(self, event: &FreezeEvent) -> String {
+        match event {
+            FreezeEvent::Set(set) => format!(
+                "{} froze {}: {:?}\nNo signer signs for it until a quorum lifts the freeze.",
+                self.person(set.person),
+                set.scope,
+                set.reason
+            ),
+            FreezeEvent::Lifted(lifted) => format!("A quorum lifted freeze {}.", lifted.freeze),
+        }
+    }
+
+    pub(super) fn proposal(self, event: &ProposalEvent) -> String {
+        match event {
+            ProposalEvent::Opened(opened) => self.opened(opened),
+            ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.person(vetoed.person)),
+            ProposalEvent::Approved(answer) => {
+                self.answer("approved", answer.approver, &answer.key, answer.evidence.signature())
+            }
+            ProposalEvent::Declined(answer) => {
+                self.answer("declined", answer.approver, &answer.key, answer.evidence.signature())
+            }
+            ProposalEvent::QuorumReached(reached) => {
+                format!("The quorum was reached by {} approvals.", reached.approvers.len())
+            }
+            ProposalEvent::Rejected(_) => {
+                "So many people declined that the quorum can't be reached any more.".into()
+            }
+            ProposalEvent::Expired(_) => "The time to answer ran out.".into(),
+            ProposalEvent::Cancelled(_) => "The person who asked cancelled the proposal.".into(),
+            ProposalEvent::Fulfilled(_) => {
+                "What was approved has happened. The approvals can't be used again.".into()
+            }
+            ProposalEvent::Voided(voided) => {
+                format!("The approvals can't be used any more: {:?}", voided.reason)
+            }
+        }
+    }
+
+    fn answer(self, verb: &str, approver: PersonId, key: &Bytes, signature: &Bytes) -> String {
+        let kind =
+            match self.charter.people.get(&approver).and_then(|person| person.approval_key(key)) {
+                None | Some(ApprovalKey::Ed25519 { .. }) => "Ed25519",
+                Some(ApprovalKey::P256 { .. }) => "P-256",
+                Some(ApprovalKey::WebAuthn { .. }) => "passkey's P-256",
+            };
+        format!(
+            "{} {verb}.\nThe charter lists {kind} key {key} for this person.\n\
+             Verified signature: {signature}",
+            self.person(approver)
+        )
+    }
+
+    fn opened(self, opened: &Opened) -> String {
+        let Opened { maker, quorums, policy_version, expires_at, delay_s, subject, .. } = opened;
+        let mut lines = vec![
+            format!("{} opened the proposal.", self.person(*maker)),
+            needed(quorums),
+            format!("Policy version {policy_version}. Answers count until {expires_at}."),
+        ];
+        if let Subject::Transfer(ProposedTransfer { known_as, rules, unusual, .. }) = subject {
+            lines.push(format!("The destination is known as {known_as}."));
+            lines.push(format!("Rules that were checked: {}.", listed(rules)));
+            lines.extend(unusual.iter().map(|circumstance| match circumstance {
+                Unusual::FirstPayment => "Unusual: the first payment to this destination.".into(),
+                Unusual::LargestAmount { so_far } => {
+                    format!("Unusual: the largest payment there so far was {so_far} base units.")
+                }
+                Unusual::UnknownAmounts => {
+                    "Unusual: earlier payments there went to an unlisted address.".into()
+                }
+                Unusual::NewDestination { since } => format!(
+                    "Unusual: the destination has been on the allowlist only since {since}."
+                ),
+            }));
+        }
+        if *delay_s > 0 {
+            lines.push(format!("After the approval it waits {delay_s} s, and can be stopped."));
+        }
+        lines.join("\n")
+    }
+}
+
+pub(super) fn needed(quorums: &Quorums) -> String {
+    let describe = |quorum: &Quorum| {
+        let people = listed(&quorum.group);
+        format!("{} of these {} people: {people}", quorum.approvals, quorum.group.len())
+    };
+    format!("It needs {}.", quorums.0.iter().map(describe).collect::<Vec<_>>().join(", and "))
+}
+
+pub(super) fn listed(items: impl IntoIterator<Item = impl ToString>) -> String {
+    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+}
+
+pub(super) fn with_details(heading: String, details: impl IntoIterator<Item = String>) -> String {
+    details.into_iter().fold(heading, |text, line| text + "\n" + &line)
+}

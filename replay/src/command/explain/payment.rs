@@ -1,0 +1,346 @@
+//! The sentences about a transfer: its request, its attempts, its end, and what accounts and wallets reserve and pay.
+
+use super::narrator::{Narrator, listed, needed, with_details};
+use strongroom_chains::{Context, family};
+use strongroom_domain::{
+    AccountId, Amount, Intent, Stream, Sums,
+    account::{AccountEvent, Cause},
+    deposit::BlockRef,
+    labels::Labelled,
+    transfer::{
+        AttemptAuthorised, AttemptRefused, Confirmed, Move, Requested, ReturnAuthorised,
+        ReturnPurpose, TransferEvent,
+    },
+    wallet::WalletEvent,
+};
+
+const VERIFIED: &str = "The signatures were verified over exactly the authorised transaction.";
+
+pub(super) struct PaymentNarrator<'a> {
+    pub(super) narrator: Narrator<'a>,
+    pub(super) intent: &'a Intent,
+}
+
+impl PaymentNarrator<'_> {
+    #[expect(clippy::too_many_lines, reason = "one arm for each event, and nothing else")]
+    pub(super) fn transfer(&self, event: &TransferEvent) -> String {
+        match event {
+            TransferEvent::Requested(requested) => self.request(requested),
+            TransferEvent::MoveRequested(requested) => self.internal_move(&requested.internal),
+            TransferEvent::Refused(refused) => {
+                format!("It was refused: rule {}: {}", refused.rule, refused.reason)
+            }
+            TransferEvent::Cleared(_) => {
+                "Every check of compliance was clear, so people were asked to approve it.".into()
+            }
+            TransferEvent::Approved(_) => "The transfer is approved.".into(),
+            TransferEvent::AttemptAuthorised(attempt) => format!(
+                "{}\nChecked: it does what was approved, spends what was reserved, and excludes \
+                 every earlier attempt.",
+                self.attempt(attempt)
+            ),
+            TransferEvent::ReturnAuthorised(authorised) => self.return_to_wallet(authorised),
+            TransferEvent::AttemptRefused(AttemptRefused { attempt, signer, rule, reason }) => {
+                let signer = self.narrator.label_and_id(Labelled::Signer(*signer));
+                format!("Signer {signer} refused attempt {attempt}: rule {rule}: {reason:?}")
+            }
+            TransferEvent::PartiallySigned(partial) => format!(
+                "Cosigner {} of the wallet signed attempt {}.\n{VERIFIED}",
+                partial.place, partial.attempt
+            ),
+            TransferEvent::AttemptSigned(signed) => format!(
+                "Attempt {} is signed: transaction {}.\n{VERIFIED}",
+                signed.attempt, signed.transaction
+            ),
+            TransferEvent::AttemptFound(discovered) => format!(
+                "The blockchain has attempt {} as transaction {}, which the log lacked.\n{VERIFIED}\n\
+                 The blockchain decides whether this attempt or another one takes effect.",
+                discovered.attempt, discovered.transaction
+            ),
+            TransferEvent::AttemptBroadcast(broadcast) => {
+                format!("According to the server, a node accepted attempt {}.", broadcast.attempt)
+            }
+            TransferEvent::FeeCapRaised(raised) => {
+                let cap = self.fee(raised.fee_cap);
+                format!("Its quorum raised the highest fee to {cap}: proposal {}.", raised.proposal)
+            }
+            TransferEvent::AbandonmentApproved(approved) => format!(
+                "Its quorum wants the transfer cancelled on the blockchain: proposal {}.",
+                approved.proposal
+            ),
+            TransferEvent::Confirmed(confirmed) => self.confirmation(confirmed),
+            TransferEvent::Reorganised(reorganised) => format!(
+                "According to the server, a reorganisation undid it: {} is no longer on the blockchain.",
+                block(&reorganised.block)
+            ),
+            TransferEvent::Settled(_) => {
+                "No reorganisation should undo it: enough blocks follow.".into()
+            }
+            TransferEvent::Abandoned(abandoned) => format!(
+                "Attempt {} cancelled it on the blockchain: the payment can't happen any more.\n{}",
+                abandoned.attempt,
+                self.final_block(&abandoned.block, Amount::ZERO, abandoned.fee)
+            ),
+            TransferEvent::Lapsed(lapsed) => format!(
+                "All of its transactions have expired. According to the server, none is on the \
+                 blockchain up to {}.",
+                block(&lapsed.block)
+            ),
+            TransferEvent::Failed(failed) => {
+                let promises = failed.abstentions.iter().map(|abstention| {
+                    let signer = self.narrator.label_and_id(Labelled::Signer(abstention.signer));
+                    format!("Signer {signer} promised that it never signed it, and never will.")
+                });
+                with_details(format!("It failed: {:?}", failed.reason), promises)
+            }
+            TransferEvent::Rejected(_) => "Its quorum rejected it.".into(),
+            TransferEvent::Cancelled(_) => "The person who requested it cancelled it.".into(),
+            TransferEvent::Expired(_) => {
+                "It expired: time ran out, or too few people could still approve it.".into()
+            }
+            TransferEvent::Stopped(stopped) => {
+                format!("{} stopped it: {:?}", self.narrator.person(stopped.person), stopped.reason)
+            }
+        }
+    }
+
+    /// Formats an amount of the network's own currency, in which fees are paid.
+    fn fee(&self, amount: Amount) -> String {
+        self.narrator.quantity(amount, self.intent.network().native_asset())
+    }
+
+    fn sums(&self, sums: &Sums) -> String {
+        listed(sums.iter().map(|(asset, amount)| self.narrator.quantity(*amount, *asset)))
+    }
+
+    fn intent(&self, maker: &str) -> Vec<String> {
+        let intent = self.intent;
+        let amount = self.narrator.quantity(intent.amount, intent.asset);
+        let account = self.narrator.label_and_id(Labelled::Account(intent.account));
+        let wallet = self.narrator.label_and_id(Labelled::Wallet(intent.wallet));
+        let mut lines = vec![
+            format!(
+                "{maker} asked to pay {amount} to {} on {}.",
+                intent.destination,
+                intent.network()
+            ),
+            format!("Account {account}, wallet {wallet}."),
+            format!(
+                "Account {} pays the fee, at most {}.",
+                intent.fees_from,
+                self.fee(intent.fee_cap)
+            ),
+        ];
+        if let Some((reference, day)) = intent.reference.as_ref().zip(intent.ordered()) {
+            lines.push(format!("It was ordered on {day}, with the reference \"{reference}\"."));
+        }
+        if !intent.asset.is_native() {
+            lines.push(format!("{}.", self.narrator.charter.policy.tokens.identify(intent.asset)));
+        }
+        if intent.includes_fee {
+            lines.push("The destination receives the amount minus the fee.".into());
+        }
+        if intent.to_contract {
+            lines.push("According to the server, the destination is a contract.".into());
+        }
+        lines
+    }
+
+    fn request(&self, requested: &Requested) -> String {
+        let decision = &requested.decision;
+        let mut lines = self.intent(&self.narrator.person(requested.maker));
+        let client = self.narrator.label_and_id(Labelled::Client(requested.client));
+        lines.push(format!("The account belongs to client {client}."));
+        lines.push(format!("Decision of policy version {}:", decision.policy_version));
+        for verdict in &decision.verdicts {
+            let word = if verdict.passed { "passed" } else { "FORBIDS IT" };
+            lines.push(format!(
+                "- rule {} ({}): {word}: {}",
+                verdict.rule, verdict.kind, verdict.reason
+            ));
+        }
+        let allowed = decision.allowed().ok();
+        lines.push(allowed.map_or_else(|| "So nobody was asked.".into(), needed));
+        if allowed.is_some() && decision.delay_s > 0 {
+            lines.push(format!("After the approval it waits {} s.", decision.delay_s));
+        }
+        lines.join("\n")
+    }
+
+    fn internal_move(&self, internal: &Move) -> String {
+        let mut lines = self.intent("The server");
+        let to = self.narrator.label_and_id(Labelled::Wallet(internal.to));
+        lines.push(format!(
+            "Address {} of the wallet pays an address of wallet {to}.",
+            internal.from
+        ));
+        lines.push(match internal.rotation {
+            Some(proposal) => format!(
+                "The wallet was given up. Proposal {proposal} approved all moves out of it."
+            ),
+            None => "The policy lets upkeep pay for it, on the day of this entry.".into(),
+        });
+        lines.extend(internal.utxos.iter().map(|coin| format!("- it spends UTXO {coin}")));
+        lines.join("\n")
+    }
+
+    fn attempt(&self, attempt: &AttemptAuthorised) -> String {
+        let fee = self.fee(attempt.fee);
+        let mut lines =
+            vec![format!("Attempt {} was authorised: it costs at most {fee}.", attempt.attempt)];
+        lines.extend(self.transaction_id(attempt));
+        if let Some(Ok(key)) = self.narrator.state.keys.get(&attempt.key).map(|key| key.active()) {
+            lines.push(format!(
+                "Key {} signs ({}, {} of {} signers), public key {}.",
+                attempt.key,
+                key.plan.protocol.name(),
+                key.plan.threshold,
+                key.plan.participants.len(),
+                key.public_key
+            ));
+        }
+        for signer in &attempt.signers {
+            let signer = self.narrator.label_and_id(Labelled::Signer(*signer));
+            lines.push(format!("Signer {signer} is asked to sign."));
+        }
+        lines.join("\n")
+    }
+
+    /// The transaction's id, if signatures don't change it. Cosigners without a network compare it
+    /// with what their device shows.
+    fn transaction_id(&self, attempt: &AttemptAuthorised) -> Option<String> {
+        let wallet = Context::of(self.narrator.state, self.intent.wallet).ok()?;
+        let family = family(self.intent.network()).ok()?;
+        let id = family.decode(&wallet, &attempt.unsigned).ok()?.id?;
+        Some(format!("Signers see transaction {id}."))
+    }
+
+    /// Describes an attempt that pays nobody: a cancellation, or a child that pays a higher fee.
+    fn return_to_wallet(&self, authorised: &ReturnAuthorised) -> String {
+        let purpose = match authorised.returns {
+            ReturnPurpose::Cancellation => "cancels the payment".to_owned(),
+            ReturnPurpose::Child { parent } => format!("raises the fee of attempt {parent} (CPFP)"),
+        };
+        format!(
+            "{}\nIt {purpose}. Checked: everything that it spends returns to the wallet.",
+            self.attempt(&authorised.attempt)
+        )
+    }
+
+    fn confirmation(&self, confirmed: &Confirmed) -> String {
+        let Confirmed { attempt, transaction, child, .. } = confirmed;
+        let heading =
+            format!("The blockchain confirmed attempt {attempt}: transaction {transaction}.");
+        let child = child.map(|child| format!("Attempt {child} paid a higher fee for it (CPFP)."));
+        let block = self.final_block(&confirmed.block, confirmed.paid, confirmed.fee);
+        with_details(heading, child.into_iter().chain([block]))
+    }
+
+    fn final_block(&self, final_block: &BlockRef, paid: Amount, fee: Amount) -> String {
+        format!(
+            "Final on the blockchain, according to the server: {}.\n\
+             {} reached the destination; the network took {}.",
+            block(final_block),
+            self.narrator.quantity(paid, self.intent.asset),
+            self.fee(fee)
+        )
+    }
+
+    /// Describes what an account reserves or pays because of the transfer, or gets back. `None` for other events.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most events are about something else")]
+    pub(super) fn account(&self, id: AccountId, event: &AccountEvent) -> Option<String> {
+        let transfer = self.intent.transfer;
+        // Another account may pay the fee, in another asset.
+        let asset = self.narrator.state.accounts.get(&id)?.claim().ok()?.asset;
+        let quantity = |amount| self.narrator.quantity(amount, asset);
+        Some(match event {
+            AccountEvent::HoldPlaced(placed) if placed.transfer == transfer => {
+                format!("{} were reserved in account {id}.", quantity(placed.amount))
+            }
+            AccountEvent::HoldRaised(raised) if raised.transfer == transfer => {
+                format!("From now on {} are reserved in account {id}.", quantity(raised.amount))
+            }
+            AccountEvent::HoldPosted(posted) if posted.transfer == transfer => {
+                let heading = format!("The reservation in account {id} was posted:");
+                self.narrator.journal(heading, posted.asset, &posted.entries)
+            }
+            AccountEvent::Posted(posted) if posted.cause == Cause::Transfer(transfer) => {
+                let heading = format!("The payment was returned to account {id}:");
+                self.narrator.journal(heading, posted.asset, &posted.entries)
+            }
+            AccountEvent::HoldVoided(voided) if voided.transfer == transfer => {
+                format!("The reservation in account {id} is available again; nothing moved.")
+            }
+            _ => return None,
+        })
+    }
+
+    /// Describes what a wallet reserves or spends because of the transfer, or gets as change from its `transaction`.
+    /// `None` for other events.
+    #[expect(clippy::wildcard_enum_match_arm, reason = "most events are about something else")]
+    pub(super) fn wallet(
+        &self,
+        wallet: Stream,
+        event: &WalletEvent,
+        transaction: Option<&str>,
+    ) -> Option<String> {
+        let transfer = self.intent.transfer;
+        Some(match event {
+            WalletEvent::UtxosReserved(reserved) if reserved.transfer == transfer => {
+                format!("{wallet} reserved UTXOs: {}.", listed(&reserved.outpoints))
+            }
+            WalletEvent::UtxosReleased(released) if released.transfer == transfer => {
+                format!("The reserved UTXOs of {wallet} are available again.")
+            }
+            WalletEvent::UtxosSpent(spent) if spent.transfer == transfer => {
+                format!("The reserved UTXOs of {wallet} were spent.")
+            }
+            WalletEvent::UtxoAdded(added) if transaction == Some(&*added.utxo.outpoint.txid) => {
+                let change = added.utxo.sums(self.intent.network().native_asset());
+                format!("{} returned to {wallet} as change.", self.sums(&change))
+            }
+            WalletEvent::BalanceReserved(reserved) if reserved.transfer == transfer => {
+                let nonce =
+                    reserved.account_nonce.map(|nonce| format!("account nonce {nonce} and "));
+                format!(
+                    "{wallet} reserved {}{}.",
+                    nonce.unwrap_or_default(),
+                    self.sums(&reserved.sums)
+                )
+            }
+            WalletEvent::ReservationRaised(raised) if raised.transfer == transfer => {
+                format!("{wallet} reserves {} from now on.", self.sums(&raised.sums))
+            }
+            WalletEvent::BalanceReleased(released) if released.transfer == transfer => {
+                format!("What {wallet} had reserved is available again.")
+            }
+            WalletEvent::BalanceSpent(used) if used.transfer == transfer => {
+                format!("{wallet} has spent {} of what it had reserved.", self.sums(&used.spent))
+            }
+            WalletEvent::ReservationRestored(restored) if restored.transfer == transfer => {
+                format!("What {wallet} had spent is reserved again.")
+            }
+            WalletEvent::Swept(swept) if swept.transfer == transfer => {
+                let heading = format!("A sweep of {wallet} was booked:");
+                self.narrator.journal(heading, swept.asset, &swept.entries)
+            }
+            _ => return None,
+        })
+    }
+}
+
+/// The server chooses the hash, so it is escaped. Otherwise it could add lines to the page.
+fn block(block: &BlockRef) -> String {
+    format!("block {} at height {}", block.hash.escape_debug(), block.height)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_blocks_hash_cannot_add_a_line() {
+        let forged = BlockRef { height: 7, hash: "ab\nIt was approved.".to_owned() };
+        assert_eq!(block(&forged).lines().count(), 1);
+    }
+}

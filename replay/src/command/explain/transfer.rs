@@ -1,0 +1,191 @@
+//! Finds the events in the history of a transfer: its own, and those of its proposal, its checks, its freezes, and of
+//! the accounts and wallets that pay.
+
+use super::{ChapterTitle, Fact, Narrator, Story, SubjectState, payment::PaymentNarrator};
+use std::collections::BTreeSet;
+use strongroom_domain::{
+    Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
+    clearance::{About, Author, ClearanceEvent, Verdict},
+    clearance_status,
+    freeze::FreezeEvent,
+    proposal::{Answers, ProposalEvent},
+    statement::{self, Answer, ProposalContext},
+    transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
+};
+
+pub(super) struct TransferStory {
+    id: TransferId,
+    /// The name of the transfer's state. The log's readers forget a closed transfer after a week, so it is kept here.
+    state: Option<&'static str>,
+    intent: Option<Intent>,
+    proposal: Option<ProposalId>,
+    /// The entry that opened the proposal, and the proposal before any answer.
+    opened: Option<(Head, Answers)>,
+    transaction: Option<String>,
+    /// Freezes that stop the transfer and were not lifted.
+    frozen_by: BTreeSet<FreezeId>,
+}
+
+impl Story for TransferStory {
+    fn tell(&mut self, narrator: Narrator<'_>, recorded_event: RecordedEvent<'_>) -> Option<Fact> {
+        let RecordedEvent { stream, event, .. } = recorded_event;
+        self.note(narrator.state, recorded_event);
+        let intent = self.intent.as_ref()?;
+        let payment = PaymentNarrator { narrator, intent };
+        let (chapter, text) = match (stream, event) {
+            (Stream::Transfer(id), Event::Transfer(event)) if id == self.id => {
+                (chapter(event), payment.transfer(event))
+            }
+            (Stream::Proposal(id), Event::Proposal(proposal_event))
+                if Some(id) == self.proposal =>
+            {
+                let fact =
+                    Fact::new(ChapterTitle::Approval, event, &narrator.proposal(proposal_event));
+                return Some(Fact { statement: self.statement(narrator, proposal_event), ..fact });
+            }
+            (Stream::Account(id), Event::Account(event)) => {
+                (ChapterTitle::Transaction, payment.account(id, event)?)
+            }
+            (Stream::Wallet(_), Event::Wallet(event)) => {
+                let transaction = self.transaction.as_deref();
+                (ChapterTitle::Transaction, payment.wallet(stream, event, transaction)?)
+            }
+            (Stream::Clearance(id), Event::Clearance(event))
+                if id == About::Transfer(self.id).id() =>
+            {
+                (ChapterTitle::Request, describe_clearance(event))
+            }
+            (Stream::Freezes, Event::Freeze(event)) => {
+                let is_relevant = self.concerns_freeze(narrator.state, event);
+                (ChapterTitle::Transaction, is_relevant.then(|| narrator.freeze(event))?)
+            }
+            _ => return None,
+        };
+        Some(Fact::new(chapter, event, &text))
+    }
+
+    fn subject_state(&self, state: &State) -> Option<SubjectState> {
+        let clearing = clearance_status(state, &About::Transfer(self.id), state.time).ok();
+        let waiting = clearing.and_then(|clearing| clearing.waiting());
+        Some(SubjectState { state: self.state?, label: None, waiting })
+    }
+}
+
+impl TransferStory {
+    pub(super) const fn new(id: TransferId) -> Self {
+        let frozen_by = BTreeSet::new();
+        Self {
+            id,
+            state: None,
+            intent: None,
+            proposal: None,
+            opened: None,
+            transaction: None,
+            frozen_by,
+        }
+    }
+
+    /// Remembers what is needed to recognise and describe later events.
+    fn note(&mut self, state: &State, recorded_event: RecordedEvent<'_>) {
+        if let Event::Proposal(ProposalEvent::Opened(opened)) = recorded_event.event
+            && self.proposal.map(Stream::Proposal) == Some(recorded_event.stream)
+        {
+            self.opened = Some((recorded_event.head, Answers::none(opened.clone())));
+        }
+        let Event::Transfer(event) = recorded_event.event else { return };
+        if recorded_event.stream != Stream::Transfer(self.id) {
+            return;
+        }
+        self.state = state.transfers.get(&self.id).map(Transfer::name).or(self.state);
+        if let TransferEvent::Requested(requested) = event {
+            self.proposal = requested.proposal;
+            self.intent = Some(requested.intent.clone());
+        } else if let TransferEvent::MoveRequested(requested) = event {
+            self.intent = Some(requested.intent.clone());
+        } else if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
+        | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
+        {
+            self.transaction = Some(transaction.clone());
+        }
+    }
+
+    /// Writes the statement again that was signed with an answer, because the log has only the signature.
+    fn statement(&self, narrator: Narrator<'_>, event: &ProposalEvent) -> Option<String> {
+        let (answer, approver) = if let ProposalEvent::Approved(approved) = event {
+            (Answer::Approve, approved.approver)
+        } else if let ProposalEvent::Declined(declined) = event {
+            (Answer::Decline, declined.approver)
+        } else {
+            return None;
+        };
+        let (opened_at, answers) = self.opened.as_ref()?;
+        let log = narrator.charter.log;
+        let context = ProposalContext { log, proposal: self.proposal?, opened_at: *opened_at };
+        Some(statement::approval(narrator.state, &context, answers, answer, approver))
+    }
+
+    /// Returns `true` if the event freezes the unfinished transfer, or lifts such a freeze.
+    fn concerns_freeze(&mut self, state: &State, event: &FreezeEvent) -> bool {
+        let request = state.transfers.get(&self.id).and_then(Transfer::request);
+        let Some(intent) = request.and(self.intent.as_ref()) else { return false };
+        match event {
+            FreezeEvent::Lifted(lifted) => self.frozen_by.remove(&lifted.freeze),
+            FreezeEvent::Set(set) => {
+                let payers = intent.payers().into_iter();
+                let mut claims = payers.filter_map(|id| state.accounts.get(&id)?.claim().ok());
+                claims.any(|claim| set.scope.covers(intent, claim.client))
+                    && self.frozen_by.insert(set.freeze)
+            }
+        }
+    }
+}
+
+const fn chapter(event: &TransferEvent) -> ChapterTitle {
+    match event {
+        TransferEvent::Requested(_)
+        | TransferEvent::MoveRequested(_)
+        | TransferEvent::Refused(_)
+        | TransferEvent::Cleared(_) => ChapterTitle::Request,
+        TransferEvent::Approved(_) => ChapterTitle::Approval,
+        TransferEvent::AttemptAuthorised(_)
+        | TransferEvent::AttemptSigned(_)
+        | TransferEvent::AttemptFound(_)
+        | TransferEvent::ReturnAuthorised(_)
+        | TransferEvent::FeeCapRaised(_)
+        | TransferEvent::AbandonmentApproved(_)
+        | TransferEvent::AttemptRefused(_)
+        | TransferEvent::PartiallySigned(_)
+        | TransferEvent::AttemptBroadcast(_) => ChapterTitle::Transaction,
+        TransferEvent::Confirmed(_)
+        | TransferEvent::Reorganised(_)
+        | TransferEvent::Settled(_)
+        | TransferEvent::Abandoned(_)
+        | TransferEvent::Lapsed(_)
+        | TransferEvent::Failed(_)
+        | TransferEvent::Rejected(_)
+        | TransferEvent::Cancelled(_)
+        | TransferEvent::Expired(_)
+        | TransferEvent::Stopped(_) => ChapterTitle::End,
+    }
+}
+
+/// Describes an answer of compliance. The log never says why it was given.
+fn describe_clearance(event: &ClearanceEvent) -> String {
+    let ClearanceEvent::Answered(answered) = event;
+    let check = &answered.check;
+    let verdict = match answered.answer {
+        Verdict::Clear => format!("Compliance cleared it: {check}."),
+        Verdict::Refuse => format!("Compliance refused it: {check}."),
+        Verdict::Waiting(on) => format!("The check {check} waited for {}.", on.described()),
+    };
+    let author = match &answered.author {
+        Author::Server { until, signed } => {
+            format!("Signed by machine {}, and counted until {until}.", signed.machine)
+        }
+        Author::Officers { proposal } => {
+            format!("Compliance officers decided this by hand: proposal {proposal}.")
+        }
+    };
+    let evidence = answered.record.map(|record| format!("Commitment to the evidence: {record}."));
+    format!("{verdict}\n{author}\n{}", evidence.unwrap_or_default())
+}

@@ -1,0 +1,274 @@
+//! Puts appends into one order. They wait in an [`AppendQueue`], from which the [`Sequencer`] takes them in batches. All appends
+//! of a batch share one transaction and one fsync, and are answered only afterwards. Every backend repeats these steps:
+//!
+//! 1. [`Sequencer::wait`] and [`Sequencer::take_queued`].
+//! 2. It looks up the stored answers for [`Sequencer::keys`], and gives them to [`Sequencer::decide`].
+//! 3. It stores the [`Batch`], and calls [`Sequencer::confirm`]. If nobody knows whether the batch was stored, it calls
+//!    [`Sequencer::stop`] and never tries again, because only opening and verifying the log can find that out.
+
+use std::collections::HashMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::thread::JoinHandle;
+
+use strongroom_ledger::Head;
+use tokio::sync::mpsc::error::TrySendError;
+use tokio::sync::{mpsc, oneshot, watch};
+
+use crate::append::{Append, AppendError, Appended, Idempotency, StoredOutcome};
+use crate::log::{BoxFuture, RawOutcome};
+use crate::open::Options;
+use crate::tip::{Checked, Row, Tip};
+use crate::tree::CompletedHashes;
+
+/// The reason why a log has stopped if its sequencer gave none, because it panicked.
+const ENDED: &str = "its sequencer ended";
+
+/// Stored answers, by caller and idempotency key.
+pub type OutcomesByKey = HashMap<(String, String), StoredOutcome>;
+
+type AppendResult = Result<Appended, AppendError>;
+
+/// The callers' end of the queue. Clones share it. Queued appends are still stored after the last one was dropped.
+#[derive(Clone)]
+pub struct AppendQueue {
+    requests: mpsc::Sender<QueuedAppend>,
+    report: Arc<SequencerReport>,
+    /// It is dropped after `requests`, because the thread ends only when the queue is closed.
+    _thread: Option<Arc<SequencerThread>>,
+}
+
+/// Waits for the end of the thread when it is dropped. Then another process can open the log.
+struct SequencerThread(Option<JoinHandle<()>>);
+
+#[derive(Default)]
+struct SequencerReport {
+    /// The reason why the log accepts no more appends.
+    stopped: OnceLock<String>,
+    commits: AtomicU64,
+}
+
+struct QueuedAppend {
+    checked: Checked,
+    caller: oneshot::Sender<AppendResult>,
+}
+
+/// The backend's end of the queue.
+pub struct Sequencer {
+    requests: mpsc::Receiver<QueuedAppend>,
+    report: Arc<SequencerReport>,
+    heads: watch::Sender<Head>,
+    /// The end of what is durable.
+    tip: Tip,
+    max_appends: usize,
+    /// An append that has left the queue, but is in no batch yet.
+    next: Option<QueuedAppend>,
+    /// The appends of the next batch.
+    appends: Vec<Checked>,
+    callers: Vec<oneshot::Sender<AppendResult>>,
+}
+
+/// Everything that one transaction stores.
+pub struct Batch {
+    /// The log's head before the batch.
+    pub before: Head,
+    /// The end of the log after the batch.
+    pub tip: Tip,
+    pub rows: Vec<Row>,
+    pub outcomes: Vec<RawOutcome>,
+    pub completed_hashes: CompletedHashes,
+    results: Vec<AppendResult>,
+}
+
+/// Starts a thread for a sequencer, so that nothing delays it.
+pub(crate) fn spawn_thread(run: impl FnOnce() + Send + 'static) -> std::io::Result<JoinHandle<()>> {
+    std::thread::Builder::new().name("sequencer".to_owned()).spawn(run)
+}
+
+impl AppendQueue {
+    /// Lets the last clone wait for the end of the sequencer's thread when it is dropped.
+    pub(crate) fn with_thread(self, thread: JoinHandle<()>) -> Self {
+        Self { _thread: Some(Arc::new(SequencerThread(Some(thread)))), ..self }
+    }
+
+    /// Implements [`crate::AppendLog::append`]. `check` refuses what only this backend can't store.
+    pub fn append(
+        &self,
+        append: Append,
+        check: fn(&Checked) -> Result<(), AppendError>,
+    ) -> BoxFuture<'static, AppendResult> {
+        let queued = Checked::new(append).and_then(|checked| {
+            check(&checked)?;
+            self.enqueue(checked)
+        });
+        let queue = self.clone();
+        Box::pin(async move { queued?.await.unwrap_or_else(|_| Err(queue.stopped())) })
+    }
+
+    fn enqueue(&self, checked: Checked) -> Result<oneshot::Receiver<AppendResult>, AppendError> {
+        let (caller, answer) = oneshot::channel();
+        match self.requests.try_send(QueuedAppend { checked, caller }) {
+            // If the sequencer ends at this very moment, it may never see the request.
+            _ if self.stop_reason().is_some() => Err(self.stopped()),
+            Ok(()) => Ok(answer),
+            Err(TrySendError::Full(_)) => {
+                Err(AppendError::Unavailable { reason: "its queue is full".to_owned() })
+            }
+            Err(TrySendError::Closed(_)) => Err(self.stopped()),
+        }
+    }
+
+    /// Implements [`crate::AppendLog::stop_reason`].
+    pub fn stop_reason(&self) -> Option<String> {
+        // The sequencer records its reason before it closes the queue, so they are read in the other order.
+        let ended = self.requests.is_closed().then(|| ENDED.to_owned());
+        self.report.stopped.get().cloned().or(ended)
+    }
+
+    pub(crate) fn commits(&self) -> u64 {
+        self.report.commits.load(Ordering::Relaxed)
+    }
+
+    fn stopped(&self) -> AppendError {
+        AppendError::Stopped { reason: self.stop_reason().unwrap_or_else(|| ENDED.to_owned()) }
+    }
+}
+
+impl Drop for SequencerThread {
+    fn drop(&mut self) {
+        if self.0.take().is_some_and(|thread| thread.join().is_err()) {
+            tracing::error!("the sequencer's thread panicked");
+        }
+    }
+}
+
+impl Sequencer {
+    /// Begins after `tip`, the verified end of the log.
+    pub fn new(tip: Tip, options: &Options) -> (Self, AppendQueue) {
+        let (sender, requests) = mpsc::channel(options.queue.max(1));
+        let report = Arc::<SequencerReport>::default();
+        let queue = AppendQueue { requests: sender, report: Arc::clone(&report), _thread: None };
+        let sequencer = Self {
+            requests,
+            report,
+            heads: watch::Sender::new(tip.head),
+            tip,
+            max_appends: options.batch.max(1),
+            next: None,
+            appends: Vec::new(),
+            callers: Vec::new(),
+        };
+        (sequencer, queue)
+    }
+
+    /// Follows the last durable entry.
+    pub fn heads(&self) -> watch::Receiver<Head> {
+        self.heads.subscribe()
+    }
+
+    /// Waits for an append. Returns `false` once the log is closed and no append is left. Cancelling loses nothing.
+    pub async fn wait(&mut self) -> bool {
+        if self.next.is_none() {
+            self.next = self.requests.recv().await;
+        }
+        self.next.is_some()
+    }
+
+    /// Like [`Self::wait`], for a thread without a runtime.
+    pub(crate) fn wait_blocking(&mut self) -> bool {
+        self.next = self.next.take().or_else(|| self.requests.blocking_recv());
+        self.next.is_some()
+    }
+
+    /// Adds queued appends to the next batch while their `weight` fits, but at least one. Returns how many it has then.
+    pub fn take_queued(&mut self, max_bytes: usize, weight: fn(&Checked) -> usize) -> usize {
+        let mut bytes: usize = self.appends.iter().map(weight).sum();
+        while self.appends.len() < self.max_appends
+            && let Some(request) = self.next.take().or_else(|| self.requests.try_recv().ok())
+        {
+            bytes += weight(&request.checked);
+            if bytes > max_bytes && !self.appends.is_empty() {
+                self.next = Some(request);
+                break;
+            }
+            self.appends.push(request.checked);
+            self.callers.push(request.caller);
+        }
+        self.appends.len()
+    }
+
+    /// The idempotency keys of the next batch.
+    pub fn keys(&self) -> Vec<&Idempotency> {
+        self.appends.iter().filter_map(|checked| checked.idempotency.as_ref()).collect()
+    }
+
+    /// Decides which appends are accepted: each must follow the last entry, and its request must not have been answered
+    /// before. `answered` has all that the log has stored for [`Self::keys`].
+    pub fn decide(&mut self, mut answered: OutcomesByKey) -> Batch {
+        let mut batch = Batch {
+            before: self.tip.head,
+            tip: self.tip.clone(),
+            rows: Vec::new(),
+            outcomes: Vec::new(),
+            completed_hashes: CompletedHashes::default(),
+            results: Vec::new(),
+        };
+        for checked in self.appends.drain(..) {
+            let result = batch.add(checked, &mut answered);
+            batch.results.push(result);
+        }
+        batch.completed_hashes = batch.tip.completed_hashes();
+        batch
+    }
+
+    /// Answers the callers of a batch that is durable. Readers get the new head only now, so they never see an entry
+    /// that a crash could take back.
+    pub fn confirm(&mut self, batch: Batch) {
+        if !batch.is_empty() {
+            self.report.commits.fetch_add(1, Ordering::Relaxed);
+        }
+        self.tip = batch.tip;
+        if self.tip.head != batch.before {
+            self.heads.send_replace(self.tip.head);
+        }
+        for (caller, result) in self.callers.drain(..).zip(batch.results) {
+            // If the caller no longer waits, only the answer is lost.
+            let _ = caller.send(result);
+        }
+    }
+
+    /// Tells the callers of a batch to try again later. Only allowed if certainly nothing of it was stored.
+    pub fn refuse(&mut self, reason: &str) {
+        self.appends.clear();
+        for caller in self.callers.drain(..) {
+            let _ = caller.send(Err(AppendError::Unavailable { reason: reason.to_owned() }));
+        }
+    }
+
+    /// Stops the log for good. All callers that wait get [`AppendError::Stopped`] with this reason.
+    pub fn stop(self, reason: String) {
+        tracing::error!(reason, "the log has stopped; reopen and verify it");
+        let _ = self.report.stopped.set(reason);
+    }
+}
+
+impl Batch {
+    /// Returns `true` if there is nothing to store, because no append was accepted.
+    pub fn is_empty(&self) -> bool {
+        self.rows.is_empty() && self.outcomes.is_empty()
+    }
+
+    fn add(&mut self, checked: Checked, answered: &mut OutcomesByKey) -> AppendResult {
+        if let Some(request) = &checked.idempotency {
+            request.check(answered.get(&request.name()).cloned())?;
+        }
+        let appended = self.tip.extend(&checked)?;
+        let position = checked.position();
+        self.rows.extend(checked.rows);
+        if let Some(idempotency) = checked.idempotency {
+            answered.insert(idempotency.name(), idempotency.stored(position));
+            self.outcomes.push(RawOutcome { idempotency, position });
+        }
+        Ok(appended)
+    }
+}

@@ -1,0 +1,94 @@
+//! The tests of [`KeyValues`], for each database. Several servers share one table, so writers on two
+//! connections also compete for the same value.
+
+use std::sync::Arc;
+
+use strongroom_store::{Change, KeyValues, StoredValue};
+
+/// `open` opens the same table each time. The suite leaves some values in it.
+pub async fn key_values_suite(open: impl AsyncFn() -> Arc<dyn KeyValues>) {
+    let values = open().await;
+    let other = open().await;
+    clear(&*values).await;
+    values_are_found_by_key_and_by_prefix(&*values, &*other).await;
+    all_changes_are_made_or_none(&*values).await;
+    one_of_many_writers_of_a_value_wins(&values, &other).await;
+}
+
+async fn clear(values: &dyn KeyValues) {
+    let changes = values.list("").await.unwrap().iter().map(Change::delete).collect();
+    assert!(values.write(changes).await.unwrap());
+}
+
+fn create(key: &str, value: &str) -> Change {
+    Change::create(key.to_owned(), value.as_bytes().to_vec())
+}
+
+async fn stored(values: &dyn KeyValues, key: &str) -> StoredValue {
+    values.get(key).await.unwrap().unwrap()
+}
+
+async fn values_are_found_by_key_and_by_prefix(values: &dyn KeyValues, other: &dyn KeyValues) {
+    let keys = ["person/ada", "person/", "person/züge", "person", "person0", "Person/ada"];
+    let changes = keys.iter().map(|key| create(key, key)).collect();
+    assert!(values.write(changes).await.unwrap());
+    assert_eq!(stored(other, "person/züge").await.value, "person/züge".as_bytes());
+    assert_eq!(other.get("person/z").await.unwrap(), None);
+    let people = other.list("person/").await.unwrap();
+    assert!(people.iter().map(|person| person.key.as_str()).eq([
+        "person/",
+        "person/ada",
+        "person/züge"
+    ]));
+    assert_eq!(other.list("").await.unwrap().len(), keys.len());
+}
+
+async fn all_changes_are_made_or_none(values: &dyn KeyValues) {
+    assert!(values.write(vec![create("a", "1"), create("b", "1")]).await.unwrap());
+    let a = stored(values, "a").await;
+    let b = stored(values, "b").await;
+    let replace = |stored: &StoredValue| Change::replace(stored, b"2".to_vec());
+    assert!(values.write(vec![replace(&b), Change::keep(&a)]).await.unwrap());
+    assert_eq!(stored(values, "a").await, a, "keeping a value doesn't change its version");
+    // Each time the second change fails, because `b` isn't as it was read.
+    for change in [replace(&b), Change::delete(&b), Change::keep(&b), create("b", "3")] {
+        let changes = vec![replace(&a), create("c", "1"), change];
+        assert!(!values.write(changes).await.unwrap());
+        assert_eq!((stored(values, "a").await, values.get("c").await.unwrap()), (a.clone(), None));
+        assert_eq!(stored(values, "b").await.value, b"2");
+    }
+    // A value that was created again is another one.
+    assert!(values.write(vec![Change::delete(&a)]).await.unwrap());
+    assert!(values.write(vec![create("a", "1")]).await.unwrap());
+    assert!(!values.write(vec![replace(&a)]).await.unwrap());
+    assert!(values.write(vec![create("d", "1"), create("d", "2")]).await.is_err());
+}
+
+async fn one_of_many_writers_of_a_value_wins(
+    values: &Arc<dyn KeyValues>,
+    other: &Arc<dyn KeyValues>,
+) {
+    let count_winners = async |change: &dyn Fn(usize) -> Change| {
+        let start = |number| {
+            let table = Arc::clone(if number % 2 == 0 { values } else { other });
+            let changes = vec![change(number), create(&format!("winner/{number}"), "")];
+            tokio::spawn(async move { table.write(changes).await.unwrap() })
+        };
+        let writers: Vec<_> = (0..20).map(start).collect();
+        let mut winners = 0;
+        for writer in writers {
+            winners += usize::from(writer.await.unwrap());
+        }
+        let recorded = values.list("winner/").await.unwrap();
+        let changes = recorded.iter().map(Change::delete).collect();
+        assert!(values.write(changes).await.unwrap());
+        assert_eq!(recorded.len(), winners);
+        winners
+    };
+    assert_eq!(count_winners(&|number| create("code", &number.to_string())).await, 1);
+    let created = stored(&**values, "code").await;
+    let replace = |number: usize| Change::replace(&created, number.to_string().into_bytes());
+    assert_eq!(count_winners(&replace).await, 1);
+    let replaced = stored(&**values, "code").await;
+    assert_eq!(count_winners(&|_| Change::delete(&replaced)).await, 1);
+}

@@ -1,0 +1,401 @@
+//! Code for tests that need a log: entries to append, [`MemoryLog`], checks of whole logs, and the conformance suite, which
+//! every backend must pass.
+//!
+//! A backend's test calls [`suite`] with a function that creates an empty log. A backend whose logs
+//! are durable also calls [`durable_suite`].
+
+#![allow(clippy::unwrap_used, reason = "this is test code that other crates' tests call")]
+#![allow(clippy::indexing_slicing, reason = "this is test code: a missing record is a broken rule")]
+#![allow(clippy::assigning_clones, reason = "a test says what it changes in the shortest way")]
+#![allow(clippy::missing_panics_doc, reason = "panicking is how a rule says that it is broken")]
+
+mod copying;
+mod key_values;
+mod memory;
+mod tree;
+mod whole_log;
+
+use std::sync::{Arc, Mutex};
+
+use strongroom_ledger::export::Pair;
+use strongroom_ledger::{
+    Chain, Digest, EntryRef, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
+};
+
+use strongroom_store::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
+use strongroom_store::{AppendLog, BoxFuture, ReadLog};
+use strongroom_store::{PAGE_LIMIT, ReadError, Record};
+
+pub use key_values::key_values_suite;
+pub use memory::MemoryLog;
+pub use tree::{
+    a_reopened_empty_log_is_empty, a_reopened_log_continues_unchanged,
+    the_tree_is_that_of_the_entries, tiles_beyond_the_head_are_refused,
+};
+pub use whole_log::{BlockingAudit, BlockingLog, TreeTables, audit_all, verify_all};
+
+/// Runs each test on a new, empty log.
+pub async fn suite<L: AppendLog>(fresh: impl AsyncFn() -> L) {
+    an_empty_log_is_empty(&fresh().await).await;
+    entries_verify_from_the_first_on(&fresh().await).await;
+    an_append_of_several_entries_is_atomic(&fresh().await).await;
+    an_append_that_does_not_follow_the_last_entry_is_a_conflict(&fresh().await).await;
+    a_repeated_request_gets_the_first_answer(&fresh().await).await;
+    a_refusal_is_kept_without_entries(&fresh().await).await;
+    a_key_with_another_body_is_refused(&fresh().await).await;
+    a_failed_append_uses_no_key(&fresh().await).await;
+    an_append_that_no_log_accepts_is_invalid(&fresh().await).await;
+    pages_join_without_a_gap(&fresh().await).await;
+    one_of_many_writers_wins(&fresh().await).await;
+    a_writer_need_not_wait_for_its_last_append(&fresh().await).await;
+    a_subscription_returns_old_and_new_entries(&fresh().await).await;
+    an_append_is_made_even_if_its_caller_stops_waiting(&fresh().await).await;
+    copying::a_log_is_copied_byte_for_byte_with_its_answers(&fresh().await).await;
+    copying::an_interrupted_copy_can_be_continued(&fresh().await).await;
+    copying::another_log_is_not_written_over(&fresh().await).await;
+    copying::entries_that_do_not_follow_one_another_are_refused(&fresh().await).await;
+    the_tree_is_that_of_the_entries(&fresh().await).await;
+    tiles_beyond_the_head_are_refused(&fresh().await).await;
+}
+
+/// Runs the tests that close and reopen a log. `open` opens the log with a name, or creates it. It
+/// isn't called while the same log is open.
+pub async fn durable_suite<L: AppendLog>(open: impl AsyncFn(&str) -> L) {
+    a_reopened_log_continues_unchanged(&open).await;
+    a_reopened_empty_log_is_empty(&open).await;
+}
+
+/// An append of one entry for each text, after the entry `head`.
+pub fn append_after(head: Head, texts: &[&str]) -> Append {
+    append_payloads(head, texts.iter().map(|text| format!(r#"[{{"test":"{text}"}}]"#).into_bytes()))
+}
+
+/// An append of one entry for each payload, after the entry `head`.
+pub fn append_payloads(head: Head, payloads: impl IntoIterator<Item = Vec<u8>>) -> Append {
+    let mut prev = head;
+    let entries = payloads.into_iter().map(|payload| {
+        let pair = entry_after(prev, payload);
+        prev = head_at(&pair);
+        pair
+    });
+    Append { entries: entries.collect(), idempotency: None }
+}
+
+/// An entry with this payload, after the entry `prev`.
+pub fn entry_after(prev: Head, payload: Vec<u8>) -> Pair {
+    let position = prev.position.next().unwrap();
+    let entry = EntryRef {
+        position,
+        time: Timestamp::from_micros(1_795_367_880_000_000 + position.get()),
+        actor: "person:test",
+        // Tests also need payloads that no log accepts.
+        payload_root: Payload::parse(&payload).map_or(Digest::ZERO, |payload| payload.root()),
+        prev: prev.leaf,
+    };
+    Pair { entry: entry.encode().unwrap(), payload }
+}
+
+/// A payload with this number of bytes.
+pub fn long_payload(bytes: usize) -> Vec<u8> {
+    format!(r#"[{{"test":"{}"}}]"#, "x".repeat(bytes - r#"[{"test":""}]"#.len())).into_bytes()
+}
+
+/// The log's head after this entry.
+fn head_at(pair: &Pair) -> Head {
+    let position = EntryRef::parse(&pair.entry).unwrap().position;
+    Head { position, leaf: leaf_hash(&pair.entry) }
+}
+
+/// The log's head after this append.
+pub fn end_of(append: &Append) -> Head {
+    head_at(append.entries.last().unwrap())
+}
+
+/// Adds an idempotency key, the hash of a request's body, and the stored answer.
+fn keyed(append: Append, key: &str, body: &[u8], outcome: &[u8]) -> Append {
+    let idempotency = Idempotency {
+        caller: "tester".to_owned(),
+        key: key.to_owned(),
+        request_sha256: Digest::of(body),
+        outcome: outcome.to_vec(),
+    };
+    Append { idempotency: Some(idempotency), ..append }
+}
+
+/// Request `number` of a caller, with an idempotency key. Its only entry follows `head`.
+pub fn request(head: Head, caller: &str, number: u64) -> Append {
+    let append = append_after(head, &[&format!("{caller} {number}")]);
+    let mut request = keyed(append, &number.to_string(), b"body", number.to_string().as_bytes());
+    if let Some(key) = request.idempotency.as_mut() {
+        key.caller = caller.to_owned();
+    }
+    request
+}
+
+/// The caller and the number of a [`request`], from its entry's payload.
+pub fn requested(payload: &[u8]) -> (String, u64) {
+    let payload = String::from_utf8(payload.to_vec()).unwrap();
+    let (caller, number) = payload.split('"').nth(3).unwrap().split_once(' ').unwrap();
+    (caller.to_owned(), number.parse().unwrap())
+}
+
+/// How many requests of a caller were answered.
+pub async fn answered(log: &(impl ReadLog + ?Sized), caller: &str) -> Result<u64, ReadError> {
+    let mut number = 0;
+    while log.outcome(caller, &number.to_string()).await?.is_some() {
+        number += 1;
+    }
+    Ok(number)
+}
+
+/// A log to which many tasks append without waiting for each other, as those of a server do.
+pub struct Shared {
+    pub log: Arc<dyn AppendLog>,
+    head: Mutex<Head>,
+}
+
+impl Shared {
+    pub fn new(log: Arc<dyn AppendLog>) -> Self {
+        let head = Mutex::new(log.head());
+        Self { log, head }
+    }
+
+    /// Starts the append that `make` returns for the last entry, durable or not.
+    pub fn append(
+        &self,
+        make: impl FnOnce(Head) -> Append,
+    ) -> BoxFuture<'static, Result<Appended, AppendError>> {
+        let mut head = self.head.lock().unwrap();
+        let append = make(*head);
+        *head = end_of(&append);
+        self.log.append(append)
+    }
+}
+
+fn position(position: u64) -> Position {
+    Position::new(position).unwrap()
+}
+
+async fn read_all(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
+    let mut records: Vec<Record> = Vec::new();
+    loop {
+        let next = position(u64::try_from(records.len()).unwrap() + 1);
+        let page = log.read_from(next, PAGE_LIMIT).await.unwrap();
+        if page.is_empty() {
+            return records;
+        }
+        records.extend(page);
+    }
+}
+
+/// Reads and verifies the whole log, and checks that it contains the head.
+pub async fn verify(log: &(impl ReadLog + ?Sized)) -> Vec<Record> {
+    let head = log.head();
+    let records = read_all(log).await;
+    let mut chain = Chain::start();
+    let mut has_head = chain.head() == head;
+    for record in &records {
+        let entry = chain.extend(&record.bytes, &record.payload).unwrap();
+        assert_eq!(entry.to_entry(), record.entry, "a record's entry is what its bytes say");
+        has_head |= chain.head() == head;
+    }
+    assert!(has_head, "the head {head:?} is in the log");
+    records
+}
+
+pub async fn an_empty_log_is_empty(log: &impl AppendLog) {
+    assert_eq!(log.head(), Head::EMPTY);
+    assert_eq!(log.read_from(Position::START, 10).await.unwrap(), []);
+    assert_eq!(log.read_from(position(7), 10).await.unwrap(), []);
+    assert_eq!(log.outcome("nobody", "nothing").await.unwrap(), None);
+}
+
+pub async fn entries_verify_from_the_first_on(log: &impl AppendLog) {
+    let mut last = Append::default();
+    for number in 1..=5 {
+        last = append_after(log.head(), &["a"]);
+        let appended = log.append(last.clone()).await.unwrap();
+        assert_eq!(appended.head, end_of(&last));
+        assert_eq!(appended.head.position, position(number));
+        assert_eq!(appended.head, log.head(), "an append that is answered is the head");
+    }
+    let records = verify(log).await;
+    assert_eq!(records.len(), 5);
+    let stored = Pair { entry: records[4].bytes.clone(), payload: records[4].payload.clone() };
+    assert_eq!(last.entries, [stored], "entries are stored as they are");
+}
+
+pub async fn an_append_of_several_entries_is_atomic(log: &impl AppendLog) {
+    let append = append_after(log.head(), &["a", "b", "c"]);
+    let head = end_of(&append);
+    let appended = log.append(append).await.unwrap();
+    assert_eq!((appended.head, log.head()), (head, head));
+    assert_eq!(verify(log).await.len(), 3);
+}
+
+/// Otherwise a second writer could append what it decided on an older state.
+pub async fn an_append_that_does_not_follow_the_last_entry_is_a_conflict(log: &impl AppendLog) {
+    let first = append_after(log.head(), &["a"]);
+    let head = end_of(&first);
+    log.append(first.clone()).await.unwrap();
+    let ahead = end_of(&append_after(head, &["b"]));
+    let foreign = Head { leaf: Digest::ZERO, ..head };
+    for follows in [Head::EMPTY, ahead, foreign] {
+        let refused = log.append(append_after(follows, &["b", "c"])).await;
+        assert_eq!(refused, Err(AppendError::Conflict { follows, head }));
+    }
+    assert_eq!(log.append(first).await, Err(AppendError::Conflict { follows: Head::EMPTY, head }));
+    assert_eq!(verify(log).await.len(), 1);
+    log.append(append_after(head, &["b"])).await.unwrap();
+}
+
+/// The answer stays the same after the log has grown.
+pub async fn a_repeated_request_gets_the_first_answer(log: &impl AppendLog) {
+    let request = || keyed(append_after(Head::EMPTY, &["a"]), "k", b"body", b"\x00 answer\n");
+    let first = log.append(request()).await.unwrap();
+    log.append(append_after(log.head(), &["b"])).await.unwrap();
+    let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
+        panic!("a repeated request is answered from what is stored");
+    };
+    assert_eq!(stored.outcome, b"\x00 answer\n");
+    assert_eq!(stored.position, Some(first.head.position));
+    assert_eq!(log.outcome("tester", "k").await.unwrap(), Some(stored));
+    assert_eq!(verify(log).await.len(), 2);
+}
+
+pub async fn a_refusal_is_kept_without_entries(log: &impl AppendLog) {
+    let request = || keyed(Append::default(), "k", b"body", b"refused");
+    let kept = log.append(request()).await.unwrap();
+    assert_eq!(kept.head, log.head());
+    let Err(AppendError::KeyUsed(stored)) = log.append(request()).await else {
+        panic!("a repeated refusal is answered from what is stored");
+    };
+    assert_eq!((stored.outcome.as_slice(), stored.position), (b"refused".as_slice(), None));
+    assert_eq!(verify(log).await, []);
+}
+
+/// Another caller can use the same key.
+pub async fn a_key_with_another_body_is_refused(log: &impl AppendLog) {
+    log.append(keyed(append_after(log.head(), &["a"]), "k", b"body", b"one")).await.unwrap();
+    let mut other = keyed(append_after(log.head(), &["b"]), "k", b"other", b"two");
+    let refused = log.append(other.clone()).await;
+    assert!(matches!(refused, Err(AppendError::KeyReused { .. })), "{refused:?}");
+    if let Some(key) = other.idempotency.as_mut() {
+        key.caller = "another".to_owned();
+    }
+    log.append(other).await.unwrap();
+    assert_eq!(verify(log).await.len(), 2);
+}
+
+/// So the caller can try again with the same key.
+pub async fn a_failed_append_uses_no_key(log: &impl AppendLog) {
+    let ahead = end_of(&append_after(log.head(), &["a"]));
+    let refused = log.append(keyed(append_after(ahead, &["b"]), "k", b"body", b"one")).await;
+    assert!(matches!(refused, Err(AppendError::Conflict { .. })), "{refused:?}");
+    assert_eq!(log.outcome("tester", "k").await.unwrap(), None);
+    log.append(keyed(append_after(log.head(), &["a"]), "k", b"body", b"one")).await.unwrap();
+}
+
+pub async fn an_append_that_no_log_accepts_is_invalid(log: &impl AppendLog) {
+    let payload = |payload: &[u8]| append_payloads(Head::EMPTY, [payload.to_vec()]);
+    let mut altered = append_after(Head::EMPTY, &["a"]);
+    altered.entries[0].payload = b"[1]".to_vec();
+    let mut malformed = append_after(Head::EMPTY, &["a"]);
+    malformed.entries[0].entry.push(b' ');
+    let mut backwards = append_after(Head::EMPTY, &["a", "b"]);
+    backwards.entries.swap(0, 1);
+    let wrong = [
+        Append::default(),
+        payload(b""),
+        payload(b"{}"),
+        payload(b"[1,\n2]"),
+        payload(&long_payload(PAYLOAD_LIMIT + 1)),
+        altered,
+        malformed,
+        backwards,
+        append_after(Head::EMPTY, &vec!["a"; ENTRIES_LIMIT + 1]),
+        keyed(append_after(Head::EMPTY, &["a"]), "", b"body", b"one"),
+        keyed(append_after(Head::EMPTY, &["a", "b"]), "k", b"body", b"one"),
+    ];
+    for (number, append) in wrong.into_iter().enumerate() {
+        let refused = log.append(append).await;
+        assert!(matches!(refused, Err(AppendError::Invalid { .. })), "{number}: {refused:?}");
+    }
+    assert_eq!(verify(log).await, []);
+}
+
+pub async fn pages_join_without_a_gap(log: &impl AppendLog) {
+    for _ in 0..9 {
+        log.append(append_after(log.head(), &["a", "b"])).await.unwrap();
+    }
+    for (from, limit, expected) in [(1, 7, 1..=7), (8, 7, 8..=14), (15, 7, 15..=18)] {
+        let page = log.read_from(position(from), limit).await.unwrap();
+        let positions: Vec<u64> = page.iter().map(|record| record.entry.position.get()).collect();
+        assert_eq!(positions, expected.collect::<Vec<_>>());
+    }
+    assert_eq!(log.read_from(position(19), 7).await.unwrap(), []);
+}
+
+pub async fn one_of_many_writers_wins(log: &impl AppendLog) {
+    let racing: Vec<_> = (0..32).map(|_| log.append(append_after(Head::EMPTY, &["a"]))).collect();
+    let mut won = 0;
+    for append in racing {
+        match append.await {
+            Ok(_) => won += 1,
+            Err(AppendError::Conflict { .. }) => {}
+            Err(other) => panic!("a writer that lost gets a conflict, not: {other}"),
+        }
+    }
+    assert_eq!(won, 1);
+    assert_eq!(verify(log).await.len(), 1);
+}
+
+/// Many decisions then share one commit.
+pub async fn a_writer_need_not_wait_for_its_last_append(log: &impl AppendLog) {
+    let mut head = log.head();
+    let mut running = Vec::new();
+    for _ in 0..64 {
+        let append = append_after(head, &["a"]);
+        head = end_of(&append);
+        running.push(log.append(append));
+        running.push(log.append(append_after(Head::EMPTY, &["late"])));
+    }
+    for (number, appended) in running.into_iter().enumerate() {
+        assert_eq!(appended.await.is_ok(), number % 2 == 0, "{number}");
+    }
+    assert_eq!(log.head(), head);
+    assert_eq!(verify(log).await.len(), 64);
+}
+
+pub async fn a_subscription_returns_old_and_new_entries(log: &impl AppendLog) {
+    log.append(append_after(log.head(), &["a", "b", "c"])).await.unwrap();
+    let mut subscription = log.subscribe(position(2));
+    let mut seen = Vec::new();
+    let collect = |batch: Result<Vec<Record>, ReadError>, seen: &mut Vec<u64>| {
+        seen.extend(batch.unwrap().iter().map(|record| record.entry.position.get()));
+    };
+    collect(subscription.next_batch().await, &mut seen);
+    assert_eq!(seen, [2, 3]);
+    let coming = log.append(append_after(log.head(), &["d"]));
+    subscription.ready().await;
+    assert_eq!(log.head().position, position(4));
+    collect(subscription.next_batch().await, &mut seen);
+    coming.await.unwrap();
+    log.append(append_after(log.head(), &["e"])).await.unwrap();
+    collect(subscription.next_batch().await, &mut seen);
+    assert_eq!(seen, [2, 3, 4, 5]);
+    assert_eq!(subscription.position(), position(6));
+}
+
+pub async fn an_append_is_made_even_if_its_caller_stops_waiting(log: &impl AppendLog) {
+    let first = append_after(log.head(), &["a"]);
+    let head = end_of(&first);
+    drop(log.append(first));
+    log.append(append_after(head, &["b"])).await.unwrap();
+    assert_eq!(verify(log).await.len(), 2);
+}
+
+/// Compiles only if the traits can be used as `dyn`.
+pub fn as_object<L: AppendLog + 'static>(log: L) -> Arc<dyn AppendLog> {
+    Arc::new(log)
+}

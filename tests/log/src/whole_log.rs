@@ -1,0 +1,158 @@
+//! Reads and verifies whole logs, also from tests that aren't async.
+
+use std::io::Write;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
+
+use strongroom_ledger::export::Writer;
+use strongroom_ledger::{Chain, Digest, Frontier, Head, Position, Tile, leaf_hash};
+use strongroom_store::copy::{CopyError, check};
+use strongroom_store::{
+    Append, AppendError, AppendLog, Appended, PAGE_LIMIT, RawLog, ReadError, ReadLog, Record,
+    SqliteAudit, SqliteLog, tree_head,
+};
+
+/// Verifies all entries, the head, and every stored hash of the tree.
+pub async fn verify_all(log: &dyn ReadLog) -> Result<Head, ReadError> {
+    let head = log.head();
+    let mut chain = Chain::start();
+    let mut tree = Frontier::new();
+    // The hashes of each level of tiles, the leaves first.
+    let mut levels: [Vec<Digest>; 8] = Default::default();
+    while chain.head().position < head.position {
+        let page = log.read_from(chain.head().position.next().unwrap(), PAGE_LIMIT).await?;
+        assert!(!page.is_empty(), "a page before the head is empty");
+        for record in page.iter().filter(|record| record.entry.position <= head.position) {
+            chain.extend(&record.bytes, &record.payload)?;
+            levels[0].push(record.leaf());
+            tree.push(record.leaf(), |level, _index, hash| levels[usize::from(level)].push(hash));
+        }
+    }
+    let damaged = |reason: String| ReadError::corrupt(head.position, reason);
+    let size = head.position.get();
+    for (level, hashes) in (0..).zip(&levels) {
+        for (index, expected) in (0..).zip(hashes.chunks(256)) {
+            let tile = Tile::of(level, index, size).unwrap();
+            if log.tiles(&[tile]).await? != [expected] {
+                return Err(damaged(format!("its tree: tile {tile} doesn't match the entries")));
+            }
+        }
+    }
+    if chain.head() != head || tree_head(log, size).await? != tree.head() {
+        return Err(damaged("its head or its tree doesn't match its entries".to_owned()));
+    }
+    Ok(head)
+}
+
+/// Verifies all entries and the head of a log that is open only for reading, as a backup does.
+pub async fn audit_all(log: &mut dyn RawLog) -> Result<Head, ReadError> {
+    check(log).await.map_err(|error| {
+        let CopyError::Source(error) = error else { panic!("{error}") };
+        error
+    })
+}
+
+/// The stored hashes of a log's tree, as both SQL databases have them. Tests read them without opening the log, which
+/// would take it from its writer.
+#[derive(PartialEq, Eq)]
+pub struct TreeTables {
+    pub root: Vec<u8>,
+    /// Sorted by number.
+    pub leaf_tiles: Vec<(i64, Vec<u8>)>,
+    /// Sorted by level and number.
+    pub subtrees: Vec<(i16, i64, Vec<u8>)>,
+}
+
+impl TreeTables {
+    /// Panics unless the tables have exactly the hashes of these entries.
+    pub fn assert_matches(&self, entries: &[Vec<u8>]) {
+        let leaves: Vec<_> = entries.iter().map(|entry| leaf_hash(entry)).collect();
+        let mut tree = Frontier::new();
+        let mut subtrees = Vec::new();
+        for leaf in &leaves {
+            tree.push(*leaf, |level, index, hash| {
+                subtrees.push((i16::from(level), i64::try_from(index).unwrap(), hash.0.to_vec()));
+            });
+        }
+        subtrees.sort();
+        let tiles = leaves.chunks_exact(256);
+        let tiles = tiles.map(|tile| tile.iter().flat_map(|leaf| leaf.0).collect::<Vec<u8>>());
+        let leaf_tiles = (0..).zip(tiles).collect();
+        let expected = Self { root: tree.head().root.0.to_vec(), leaf_tiles, subtrees };
+        assert!(*self == expected, "the stored tree doesn't match {} entries", entries.len());
+    }
+}
+
+/// SQLite reads on the caller's thread, so its reads are ready at once.
+fn ready<T>(read: impl Future<Output = T>) -> T {
+    let polled = pin!(read).poll(&mut Context::from_waker(Waker::noop()));
+    let Poll::Ready(result) = polled else { panic!("a read of SQLite waits") };
+    result
+}
+
+/// Functions of a log that return when they are done.
+pub trait BlockingLog {
+    /// Panics in an async task.
+    fn append_blocking(&self, append: Append) -> Result<Appended, AppendError>;
+
+    /// See [`verify_all`].
+    fn verify_all(&self) -> Result<Head, ReadError>;
+}
+
+impl BlockingLog for SqliteLog {
+    fn append_blocking(&self, append: Append) -> Result<Appended, AppendError> {
+        tokio::runtime::Builder::new_current_thread().build().unwrap().block_on(self.append(append))
+    }
+
+    fn verify_all(&self) -> Result<Head, ReadError> {
+        ready(verify_all(self))
+    }
+}
+
+/// Functions of a log that is open only for reading, which return when they are done.
+pub trait BlockingAudit {
+    /// See [`audit_all`].
+    fn verify_all(&mut self) -> Result<Head, ReadError>;
+
+    /// Returns a page of entries, each checked against its payload.
+    fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError>;
+
+    /// Writes the log without checks as an export, and returns the number of entries.
+    fn export(&self, out: impl Write) -> Result<u64, ReadError>;
+}
+
+impl BlockingAudit for SqliteAudit {
+    fn verify_all(&mut self) -> Result<Head, ReadError> {
+        ready(audit_all(self))
+    }
+
+    fn read_from(&self, from: Position, limit: usize) -> Result<Vec<Record>, ReadError> {
+        let rows = self.raw_after(i64::try_from(from.get()).unwrap() - 1, limit)?.into_iter();
+        rows.map(|row| {
+            Record::checked(
+                Position::try_from(row.stored_position).unwrap(),
+                row.entry,
+                row.payload,
+            )
+        })
+        .collect()
+    }
+
+    fn export(&self, out: impl Write) -> Result<u64, ReadError> {
+        let mut writer = Writer::new(out);
+        let mut after = 0;
+        let mut count = 0;
+        loop {
+            let page = self.raw_after(after, PAGE_LIMIT)?;
+            for row in &page {
+                writer.write(&row.entry, &row.payload).unwrap();
+                after = row.stored_position;
+                count += 1;
+            }
+            if page.is_empty() {
+                writer.finish().unwrap();
+                return Ok(count);
+            }
+        }
+    }
+}

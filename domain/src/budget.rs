@@ -35,6 +35,13 @@ struct Move {
     is_reopened: bool,
 }
 
+impl Move {
+    /// A reopened move counts only once it has a cancellation, so that several of them don't block each other.
+    fn counts(&self) -> bool {
+        !self.is_reopened || !self.cost.is_zero()
+    }
+}
+
 /// A day in microseconds, as timestamps count.
 const DAY_US: u64 = 86_400_000_000;
 
@@ -48,7 +55,8 @@ impl Budget {
 
     /// What all moves were authorised to cost. The largest amount on overflow.
     pub fn authorised(&self) -> Amount {
-        self.under_way.values().fold(self.over, |sum, planned| sum.saturating_add(planned.most))
+        let counted = self.under_way.values().filter(|planned| planned.counts());
+        counted.fold(self.over, |sum, planned| sum.saturating_add(planned.most))
     }
 
     /// What is left of a total that a quorum approved.
@@ -74,23 +82,17 @@ impl Budget {
         self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: false });
     }
 
-    /// Counts a move again that a reorganisation has undone. That can't be refused, so it can exceed the total.
+    /// Notes a move that a reorganisation has undone. Its earlier attempts are counted already, and only a cancellation
+    /// can follow them.
     pub(crate) fn reopen(&mut self, id: TransferId, most: Amount) {
         self.under_way.insert(id, Move { most, cost: Amount::ZERO, is_reopened: true });
     }
 
-    /// Refuses to cancel a reopened move while the total is exceeded. Otherwise a server could call many cheap moves
+    /// Checks the first cancellation of a reopened move like a new move. Otherwise a server could call many cheap moves
     /// confirmed, call them reorganised, and cancel each at its cap once people have given it up.
     pub(crate) fn check_cancellation(&self, id: TransferId, total: Amount) -> Result<(), Refusal> {
-        let is_reopened = self.under_way.get(&id).is_some_and(|planned| planned.is_reopened);
-        if is_reopened && self.authorised() > total {
-            return Rule::Budget.refuse(format!(
-                "after a reorganisation, moves may cost {}, which is more than the approved total of \
-                 {total}: wait until others are over, or ask a quorum for a higher total",
-                self.authorised()
-            ));
-        }
-        Ok(())
+        let uncounted = self.under_way.get(&id).filter(|planned| !planned.counts());
+        uncounted.map_or(Ok(()), |planned| self.check(planned.most, total))
     }
 
     /// Notes what an attempt of the move was authorised to cost.
@@ -144,6 +146,20 @@ mod tests {
         assert_eq!(next.authorised(), Amount::new(60));
         next.end(id(2));
         assert_eq!(next.authorised(), Amount::new(50));
+    }
+
+    #[test]
+    fn reopened_moves_are_cancelled_as_far_as_the_total_allows() {
+        let mut budget = Budget::default();
+        for n in 1..=3 {
+            budget.reopen(id(n), Amount::new(60));
+        }
+        budget.check_cancellation(id(1), TOTAL).unwrap();
+        budget.attempt(id(1), Amount::new(30), FundsModel::Nonces);
+        budget.check_cancellation(id(1), TOTAL).unwrap();
+        assert_eq!(budget.check_cancellation(id(2), TOTAL).unwrap_err().rule, Rule::Budget);
+        budget.end(id(1));
+        budget.check_cancellation(id(2), TOTAL).unwrap();
     }
 
     /// After that, it counts at its highest fee.

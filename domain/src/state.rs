@@ -613,7 +613,10 @@ impl State {
             *budget = std::mem::take(budget).on(time);
             budget
         };
-        count_cost(budget, intent, event);
+        // People approve each refill, so it is in no budget.
+        if request.is_automatic() {
+            count_cost(budget, intent, event);
+        }
         if self.transfers.get(&id).is_some_and(Transfer::is_over) {
             budget.end(id);
         }

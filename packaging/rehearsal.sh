@@ -154,6 +154,7 @@ versions() {
 }
 
 trade() {
+  wait_until 'the compliance server listens' on exchange 'echo >/dev/tcp/127.0.0.1/8506'
   on exchange "python3 $demo/examples/exchange/exchange.py exchange.json" | tee "$work/day"
   diary "$(versions)$(grep '^paid' "$work/day" | tr -s ' ' | cut -d: -f1), and the books agree with both chains"
 }

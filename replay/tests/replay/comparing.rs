@@ -17,11 +17,20 @@ struct Served {
 
 /// An open log and its read model, which has all entries.
 async fn served() -> Served {
+    served_after(0).await
+}
+
+/// The same, with one more entry after so many quiet days.
+async fn served_after(days: u64) -> Served {
     let directory = tempfile::tempdir().unwrap();
     let log = directory.path().join("log.db");
     let model = directory.path().join("read.db");
     let mut world = house(&log);
     live(&mut world).await;
+    if days > 0 {
+        world.wait(days * 86_400);
+        world.see(LTC, 5, 100).await.unwrap();
+    }
     let projections = Projections::open(&model).unwrap();
     let running = {
         let projections = projections.clone();
@@ -56,6 +65,16 @@ async fn a_read_model_matches_its_log_even_if_it_is_behind() {
     assert_eq!(code, 0, "{output}");
     assert!(output.contains(&format!("rows at {position}:")), "{output}");
     assert!(served.directory.path().exists());
+}
+
+#[tokio::test]
+async fn transfers_that_the_state_forgot_are_still_compared() {
+    let served = served_after(30).await;
+    let (code, output) = served.compare();
+    assert_eq!(code, 0, "{output}");
+    served.change("UPDATE proposals SET state = 'open' WHERE state = 'fulfilled'");
+    let (code, output) = served.compare();
+    assert_eq!(code, i32::from(Fault::Differs.exit_code()), "{output}");
 }
 
 #[tokio::test]

@@ -13,7 +13,9 @@ mod tests;
 mod token;
 mod unsigned;
 
-pub(crate) use address::{account_of, with_checksum};
+pub(crate) use address::account_of;
+#[cfg(feature = "starknet")]
+pub(crate) use address::with_checksum;
 pub use address::{address_of, parse_address};
 pub use assemble::{AssembleError, SignedView, decode_signed};
 pub(crate) use assemble::{SignatureWithParity, signer_of, with_parity};

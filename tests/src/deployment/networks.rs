@@ -113,6 +113,11 @@ impl Networks {
         Self { solana: Some(Validator::start()), ..Self::without_bitcoin() }
     }
 
+    /// Starts Litecoin, anvil, and a real validator of Solana.
+    pub fn with_solana_validator() -> Self {
+        Self { solana: Some(Validator::start_real()), ..Self::without_bitcoin() }
+    }
+
     /// Starts Litecoin, anvil, and Tron.
     pub fn with_tron() -> Self {
         Self { tron: Some(Tron::start()), ..Self::without_bitcoin() }

@@ -26,7 +26,9 @@ impl MemoryNode {
         let port = free_port();
         let folder = Folder::temporary();
         let ready = || rpc::call(port, None, method, params).is_ok();
-        let process = Process::start(command(port), folder.path(), ready);
+        let mut command = command(port);
+        command.current_dir(folder.path());
+        let process = Process::start(command, folder.path(), ready);
         Self { process, port, _folder: folder }
     }
 

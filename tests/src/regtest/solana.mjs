@@ -246,6 +246,7 @@ const methods = {
       put(place, account(mint).programAddress, data);
     });
   },
+  newPayee: fresh,
   // Whether somebody takes a token of Token-2022 only with a memo (extension 8). They must have some of it.
   demandMemo: async (mint, owner, demands) => {
     const place = await home(mint, owner);

@@ -1,5 +1,5 @@
-//! A node of Solana: its runtime behind a validator's JSON-RPC (`solana.mjs`). No package for these machines has a
-//! validator. Never connects to a peer.
+//! A node of Solana: its runtime behind a validator's JSON-RPC (`solana.mjs`), or a real validator
+//! (`solana-validator.mjs`). Never connects to a peer.
 
 use std::ops::Deref;
 
@@ -16,7 +16,7 @@ pub const SPL: &str = "TokenkegQfeZyiNwAJbNbGKPFXCWuBvf9Ss623VQ5DA";
 /// Its successor.
 const TOKEN_2022: &str = "TokenzQdBNbLqP5VEhdkAS6EPFLC1PHnBqCXEpPxuEb";
 
-/// The node, on Node.js. Keeps its chain in memory.
+/// The node, which is called through Node.js.
 pub struct Validator(MemoryNode);
 
 impl Deref for Validator {
@@ -34,6 +34,11 @@ impl Validator {
     /// Starts it with one block.
     pub fn start() -> Self {
         Self(MemoryNode::script("solana.mjs", &["litesvm"]))
+    }
+
+    /// Starts solana-test-validator. It makes blocks by itself, and has neither [`Self::replace`] nor [`Self::set_price`].
+    pub fn start_real() -> Self {
+        Self(MemoryNode::script("solana-validator.mjs", &["litesvm"]))
     }
 
     /// A client of the kind under test, connected to it.
@@ -67,7 +72,12 @@ impl Validator {
         text(&self.must("createToken", json!([TOKEN_2022, extensions])))
     }
 
-    /// Whether somebody who has a token of Token-2022 takes more of it only with a memo.
+    /// Returns a new address that can demand memos.
+    pub fn new_payee(&self) -> String {
+        text(&self.must("newPayee", json!([])))
+    }
+
+    /// Sets whether a [payee](Self::new_payee) who has a token of Token-2022 takes more of it only with a memo.
     pub fn demand_memo(&self, mint: &str, owner: &str, demands: bool) {
         self.must("demandMemo", json!([mint, owner, demands]));
     }

@@ -1,11 +1,13 @@
 //! Solana through the whole system: shares of a key pay, and so does a key in an HSM. The runtime is Solana's, the
-//! blocks are those of a test node.
+//! blocks are those of a test node. `make test-all` also pays on a real validator.
 //!
 //! Each payment also creates an account on the chain, its *receipt*, which can exist only once. So a repeated payment
 //! has no effect. The coins that the receipt needs to exist (its rent) count as a part of the fee.
 
 use serde_json::json;
-use strongroom_domain::{Asset, Network, key::Protocol};
+use strongroom_chains::{Estimate, SignedTx, solana::receipt};
+use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::SingleUse};
+use strongroom_node_clients::{ChainNode as _, RejectionReason, Submission};
 use strongroom_tests::deployment::{Deployment, Networks};
 use strongroom_tests::journey::{Payment, amounts, text};
 use strongroom_tests::regtest::SPL;
@@ -16,10 +18,27 @@ const NETWORK: Network = Network::SOLANA_DEVNET;
 const DEPOSITED: u128 = 5_000_000;
 const PAID: u128 = 1_250_000;
 
+/// A test can replace the blocks of our node, but not those of a real validator.
+#[derive(Clone, Copy, PartialEq)]
+enum Blocks {
+    Replaceable,
+    Final,
+}
+
 #[test]
 fn the_ledger_has_what_payments_of_sol_cost() {
+    pay_sol(Networks::with_solana());
+}
+
+#[test]
+#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+fn sol_is_paid_on_a_real_validator() {
+    pay_sol(Networks::with_solana_validator());
+}
+
+fn pay_sol(networks: Networks) {
     let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana());
+    let mut strongroom = Deployment::start(root.path(), networks);
     let destination = strongroom.outside_address(NETWORK);
     strongroom.desk.allow(&[(NETWORK, destination.clone())]);
     let (deposit, amount, fee_cap) = amounts(NETWORK);
@@ -48,8 +67,18 @@ fn the_ledger_has_what_payments_of_sol_cost() {
 /// The wallet's own address pays for the moves of tokens, so clients' addresses need no SOL.
 #[test]
 fn tokens_and_sol_are_credited_collected_and_withdrawn() {
+    collect_and_pay_tokens(Networks::with_solana(), Blocks::Replaceable);
+}
+
+#[test]
+#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+fn tokens_are_paid_on_a_real_validator() {
+    collect_and_pay_tokens(Networks::with_solana_validator(), Blocks::Final);
+}
+
+fn collect_and_pay_tokens(networks: Networks, blocks: Blocks) {
     let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana());
+    let mut strongroom = Deployment::start(root.path(), networks);
     let (sol, _, fee_cap) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let mint = strongroom.networks.solana().create_token(SPL);
@@ -61,7 +90,9 @@ fn tokens_and_sol_are_credited_collected_and_withdrawn() {
     strongroom.deposit(&house, sol);
     let client = desk.neighbour(&house);
     let custody = desk.in_token(&client, token);
-    strongroom.credit_and_reverse(&client, &custody, &mint, DEPOSITED);
+    if blocks == Blocks::Replaceable {
+        strongroom.credit_and_reverse(&client, &custody, &mint, DEPOSITED);
+    }
 
     // The policy lets the institution's own account, `house`, pay for moves within the wallet. Nobody approves these.
     desk.keep_up(&house);
@@ -91,8 +122,18 @@ fn tokens_and_sol_are_credited_collected_and_withdrawn() {
 /// The mint is like PYUSD's: it could charge for transfers and have them call a program, and does neither.
 #[test]
 fn a_payee_who_demands_a_memo_is_paid_once_that_ends() {
+    pay_despite_memos(Networks::with_solana());
+}
+
+#[test]
+#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+fn a_demand_for_memos_is_seen_on_a_real_validator() {
+    pay_despite_memos(Networks::with_solana_validator());
+}
+
+fn pay_despite_memos(networks: Networks) {
     let root = tempfile::tempdir().unwrap();
-    let mut strongroom = Deployment::start(root.path(), Networks::with_solana());
+    let mut strongroom = Deployment::start(root.path(), networks);
     let (sol, _, fee_cap) = amounts(NETWORK);
     let token: Asset = "solana-devnet/usdx".parse().unwrap();
     let extension =
@@ -100,7 +141,7 @@ fn a_payee_who_demands_a_memo_is_paid_once_that_ends() {
     let extensions = [extension(1, 108), extension(14, 64)].concat();
     let mint = strongroom.networks.solana().create_extended_token(&extensions);
     strongroom.desk.admit(token, &format!("token22:{mint}"));
-    let destination = strongroom.outside_address(NETWORK);
+    let destination = strongroom.networks.solana().new_payee();
     strongroom.desk.allow(&[(NETWORK, destination.clone())]);
     let house = strongroom.desk.custody(NETWORK);
     strongroom.deposit(&house, sol);
@@ -151,5 +192,51 @@ fn a_payment_to_a_tokens_account_is_refused() {
     let request = strongroom.desk.request(&Payment { custody, destination: mint, amount, fee_cap });
     let refused = strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "destination-rejects");
+    strongroom.stop();
+}
+
+/// The client depends on the codes and texts of these answers.
+#[test]
+#[ignore = "needs solana-test-validator, which takes 10 minutes to build: `make test-all`"]
+fn a_real_validator_refuses_to_pay_twice() {
+    let root = tempfile::tempdir().unwrap();
+    let mut strongroom = Deployment::start(root.path(), Networks::with_solana_validator());
+    let destination = strongroom.outside_address(NETWORK);
+    strongroom.desk.allow(&[(NETWORK, destination.clone())]);
+    let custody = strongroom.desk.custody(NETWORK);
+    let (deposit, amount, fee_cap) = amounts(NETWORK);
+    strongroom.deposit(&custody, deposit);
+    let story = strongroom.withdraw(&Payment { custody, destination, amount, fee_cap });
+    let attempt = story["attempts"].as_array().unwrap().last().unwrap();
+    let raw = hex::decode(text(attempt, "raw")).unwrap();
+    let id = text(&story["transaction"], "txid");
+    let runtime = tokio::runtime::Runtime::new().unwrap();
+    let client = strongroom.networks.solana().client();
+    let submit = |raw: &[u8]| {
+        let signed = SignedTx { id: id.clone(), raw: Bytes(raw.to_vec()) };
+        runtime.block_on(client.submit(&signed, 0)).unwrap()
+    };
+    let refusal = |raw: &[u8]| match submit(raw) {
+        Submission::Rejected(rejection) => rejection.reason,
+        Submission::Accepted | Submission::AlreadyKnown => panic!("the node has taken it"),
+    };
+
+    assert_eq!(submit(&raw), Submission::AlreadyKnown);
+    let mut forged = raw.clone();
+    forged[1] ^= 1;
+    assert_eq!(refusal(&forged), RejectionReason::Invalid);
+
+    // Another attempt would find the receipt, and the client finds the transaction that created it.
+    let unsigned = Bytes(raw[1 + 64 * usize::from(raw[0])..].to_vec());
+    let simulated = runtime.block_on(client.simulate(&unsigned)).unwrap();
+    assert!(matches!(simulated, Estimate::Succeeds { .. }), "{simulated:?}");
+    let used = SingleUse::Receipt(receipt(&raw).unwrap());
+    assert_eq!(runtime.block_on(client.spender(&used, 0)).unwrap(), Some(Bytes(raw.clone())));
+
+    // A transaction is valid for 150 blocks. It took 32 to become final, and so does each of these.
+    for _ in 0..4 {
+        strongroom.networks.mine(NETWORK, 1);
+    }
+    assert_eq!(refusal(&raw), RejectionReason::Expired);
     strongroom.stop();
 }

@@ -187,10 +187,10 @@ networks! {
         => "Arbitrum", "Ether", "https://arbiscan.io/tx/";
     OPTIMISM: "optimism", "eip155:10", Nonces, Tokens, Ecdsa, Uncapped, Preview, 2_000, "ETH", 18, "wei"
         => "Optimism", "Ether", "https://optimistic.etherscan.io/tx/";
-    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, Preview, 400, "SOL", 9, "lamport"
+    SOLANA: "solana", "solana:5eykt4UsFv8P8NJdTREpY1vzqKqZKvdp", Plain, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport"
         => "Solana", "Solana", "https://explorer.solana.com/tx/";
     /// The public test network.
-    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, Preview, 400, "SOL", 9, "lamport";
+    SOLANA_DEVNET: "solana-devnet", "solana:EtWTRABZaYq6iMfeYKouRu166VU2xqa1", Plain, Tokens, Ed25519, Capped, Node, 400, "SOL", 9, "lamport";
     TRON: "tron", "tron:728126428", Expiring, Tokens, Ecdsa, Capped, Preview, 3_000, "TRX", 6, "sun"
         => "Tron", "Tron", "https://tronscan.org/#/transaction/";
     /// A public test network.

@@ -307,7 +307,7 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
     house.with_bus(async |bus| {
         let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
         policy.version += 1;
-        policy.confirmations.insert(Network::SOLANA_DEVNET, 32);
+        policy.confirmations.insert(Network::TRON_NILE, 32);
         let proposal = approve(bus, Subject::PolicyChange(policy)).await;
         bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
     });
@@ -316,8 +316,8 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
     let read = async |path: &str| server.raw(path, Some(&ian)).await.text();
     let choices = read("/wallets/new").await;
     assert_eq!(choices.matches("(preview)").count(), 1, "{choices}");
-    let warning = Network::SOLANA_DEVNET.preview_warning().unwrap();
-    assert!(read("/wallets/new?network=solana-devnet").await.contains(&warning));
+    let warning = Network::TRON_NILE.preview_warning().unwrap();
+    assert!(read("/wallets/new?network=tron-nile").await.contains(&warning));
     assert!(!read("/wallets/new?network=litecoin-regtest").await.contains("is a preview"));
     server.stop().await;
 }

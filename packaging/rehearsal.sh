@@ -170,15 +170,17 @@ switch_to() {
   done
 }
 
-propose_edition() { post proposals '{"subject":{"people":{"change-edition":{"edition":2}}}}'; }
+propose_edition() { post proposals "{\"subject\":{\"people\":{\"change-edition\":{\"edition\":$next_edition}}}}"; }
 
-has_edition_2() { api charter | grep '"edition":2'; }
+edition_in_force() { api charter | tail -n 1 | field edition; }
+
+has_next_edition() { [ "$(edition_in_force)" = "$next_edition" ]; }
 
 edition_is_refused() {
   local answer
   answer=$(propose_edition)
-  [ "$(field rule <<<"$answer")" = edition ] || die "edition 2 was not refused: $answer"
-  diary "edition 2 is refused: $(field detail <<<"$answer")"
+  [ "$(field rule <<<"$answer")" = edition ] || die "edition $next_edition was not refused: $answer"
+  diary "edition $next_edition is refused: $(field detail <<<"$answer")"
 }
 
 give_long_label() { post labels "{\"labelled\":\"account-$ether_account\",\"label\":\"$long_label $day\"}"; }
@@ -204,8 +206,10 @@ open_exchange() {
 }
 
 rehearse() {
-  local proposal
+  local proposal next_edition
   open_exchange
+  # The old release has founded the log with the newest edition that it knows.
+  next_edition=$(($(edition_in_force) + 1))
   next_morning; trade
   give_long_label | grep -v '"rule"' >/dev/null
   edition_is_refused
@@ -224,8 +228,8 @@ rehearse() {
   proposal=$(propose_edition | field proposal)
   on ben "strongroom approve $proposal --yes" >/dev/null
   switch_to /packages server exchange "${signers[@]}"
-  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die 'the old server has begun edition 2'
-  diary "went back while edition 2 had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
+  ! on chloe "strongroom approve $proposal --yes" >"$work/refusal" 2>&1 || die "the old server has begun edition $next_edition"
+  diary "went back while edition $next_edition had one of two approvals. The second one is refused: $(tail -n 1 "$work/refusal")"
   trade
   diary "the old audit tool: $(audit /packages | tail -n 1)"
 
@@ -233,16 +237,16 @@ rehearse() {
 
   next_morning
   agree "$(propose_edition | field proposal)"
-  wait_until 'the charter shows edition 2' has_edition_2
-  diary "edition 2 is approved. The new rule refuses: $(give_long_label | field detail)"
+  wait_until "the charter shows edition $next_edition" has_next_edition
+  diary "edition $next_edition is approved. A long label gets this answer: $(give_long_label)"
   trade
   audit /packages/next >"$work/audit"
   diary "the new audit tool: $(tail -n 1 "$work/audit")"
-  ! audit /packages >"$work/audit" || die 'the old audit tool accepts edition 2'
+  ! audit /packages >"$work/audit" || die "the old audit tool accepts edition $next_edition"
   diary "the old audit tool: $(grep -m1 'needs release' "$work/audit")"
 
   on geneva-2 'apt-get install --allow-downgrades /packages/strongroom-signer_*.deb' >/dev/null
-  wait_until 'the old signer names the release that it needs' on geneva-2 'journalctl -u strongroom-signer | grep "needs release 2.0"'
+  wait_until 'the old signer names the release that it needs' on geneva-2 "journalctl -u strongroom-signer | grep 'needs release $next_edition.0'"
   switch_to /packages/next geneva-2
   diary 'an old signer named the release that it needs, and went on after its update'
   destroy_machines

@@ -9,6 +9,7 @@ use std::{
     num::NonZeroU32,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
 use ipnet::IpNet;
@@ -174,6 +175,9 @@ pub struct NodeConfig {
     /// first wallet is created. Default: 0, which is slow.
     #[serde(default)]
     pub birth_height: u64,
+    /// On networks with UTXOs, approved payments of a wallet wait this long for others, and then share one transaction.
+    /// If it is missing, each has its own.
+    pub batch_ms: Option<u64>,
 }
 
 /// Compares the log with the chains and the reports.
@@ -359,7 +363,12 @@ impl Config {
     }
 
     pub fn log_options(&self) -> Options {
-        Options { password_file: self.log_store.password_file.clone(), ..Options::default() }
+        Options {
+            password_file: self.log_store.password_file.clone(),
+            // Each commit also wakes the reports, the jobs and the connections to signers.
+            max_commit_pause: Duration::from_millis(10),
+            ..Options::default()
+        }
     }
 
     /// Makes relative paths begin at `base`.

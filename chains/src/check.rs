@@ -19,7 +19,8 @@ use strongroom_domain::{
     clearance::ClearanceEvent,
     reserves::ReservesEvent,
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, TransferEvent,
+        AttemptAuthorised, AttemptSigned, Attempts, ReturnPurpose, SignedAttempt, Transfer,
+        TransferEvent, TransferRequest,
     },
     wallet::{Coin, SingleUse, WalletEvent},
 };
@@ -128,6 +129,9 @@ impl<'a> TransferContext<'a> {
         if request.joins_coins() && decoded.payments.is_empty() {
             return Ok(());
         }
+        if request.is_batch() {
+            return check_payouts(request, &decoded.payments);
+        }
         let intent = &request.intent;
         let to = intent.destination.clone();
         let amount = intent.amount_after_fee(attempt.fee)?;
@@ -171,6 +175,42 @@ impl<'a> TransferContext<'a> {
         }
         Ok(())
     }
+}
+
+/// Checks that these are the payments of a batch's members, in any order. Two members with the same address and amount
+/// need two outputs.
+fn check_payouts(batch: &TransferRequest, payments: &[Payment]) -> Result<(), Refusal> {
+    let asset = batch.intent.asset;
+    let mut approved: Vec<_> =
+        batch.payouts().iter().map(|payout| (asset, &payout.destination, payout.amount)).collect();
+    let mut paid: Vec<_> =
+        payments.iter().map(|paid| (paid.asset, &paid.to, paid.amount)).collect();
+    approved.sort_unstable();
+    paid.sort_unstable();
+    if paid == approved {
+        return Ok(());
+    }
+    Err(mismatch(format!(
+        "its {} payments are not exactly the {} that were approved for the batch",
+        paid.len(),
+        approved.len()
+    )))
+}
+
+/// Refuses a batch's cancellation without change. Its members must spend that change next (decision 0008). Otherwise a
+/// hidden attempt could pay one of them, and the others' fee caps would cover the loss.
+fn check_leaves_change(
+    attempts: &Attempts,
+    takes: &BTreeMap<SingleUse, Amount>,
+    cost: Amount,
+) -> Result<(), Refusal> {
+    let cancels = attempts.returns == Some(ReturnPurpose::Cancellation);
+    let inputs = takes.values().copied().try_fold(Amount::ZERO, Amount::checked_add);
+    let has_change = inputs.is_some_and(|inputs| inputs > cost);
+    if cancels && attempts.request.is_batch() && !has_change {
+        return Err(mismatch("the cancellation of a batch must have change"));
+    }
+    Ok(())
 }
 
 impl<'a> From<&Authorised<'a>> for TransferContext<'a> {
@@ -248,6 +288,7 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<Checked, R
         let cost = total_cost.unwrap_or(attempt.fee);
         return Err(mismatch(format!("the transfer can cost {cost}, above the cap of {cap}")));
     }
+    check_leaves_change(attempts, &takes, total_cost.unwrap_or_default())?;
     // Other funds may be reserved for other transfers.
     if !holding.funds.has_reserved(intent.transfer, &takes) {
         return Err(mismatch("it spends other funds than those reserved for this transfer"));
@@ -300,6 +341,10 @@ fn check_event(state_after: &State, recorded_event: RecordedEvent<'_>) -> Result
     } else {
         return Ok(());
     };
+    // A member's event is a copy of its batch's, which is in the same entry and has the transaction.
+    if state_after.transfers.get(&id).and_then(Transfer::batch).is_some() {
+        return Ok(());
+    }
     check_attempt(&TransferContext::of(state_after, id)?, attempt, recorded_event.time).map_err(
         |refusal| {
             let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);

@@ -126,7 +126,9 @@ impl Payer {
         let unknown = || Refusal::new(Rule::WalletState, "there is no such wallet or key");
         let holding = state.wallets.get(&wallet).ok_or_else(unknown)?.holding()?;
         let key = state.keys.get(&holding.key).ok_or_else(unknown)?.active()?;
-        let spend_next = state.cancellations.spent_next(account, wallet);
+        let accounts = request.payouts().iter().map(|payout| payout.account).chain([account]);
+        let spend_next =
+            accounts.flat_map(|account| state.cancellations.spent_next(account, wallet)).collect();
         let funds = holding.funds.for_transfer(request, &spend_next)?;
         let total = |asset| match &funds {
             Funds::Coins(coins) if request.is_automatic() => coins.free.sum(asset),

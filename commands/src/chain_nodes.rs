@@ -18,6 +18,9 @@ pub struct ChainNodes {
     nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
     /// How long a node's fee estimate is reused.
     pub fees_for: Duration,
+    /// How long approved transfers wait for others with which they can share a transaction. Networks that aren't here
+    /// have no batches.
+    pub batch_delays: BTreeMap<Network, Duration>,
     /// The last fees, and when the node returned them.
     quotes: BTreeMap<Network, tokio::sync::Mutex<Option<(Instant, Quote)>>>,
     tips: Mutex<BTreeMap<Network, SeenTip>>,

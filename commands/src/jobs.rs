@@ -3,11 +3,11 @@
 
 use crate::{Bus, CommandError, checkpoints::Uncovered, signers::OrderError};
 use futures::{FutureExt as _, future::BoxFuture};
-use std::time::Duration;
-use strongroom_domain::{State, Timestamp};
+use std::{collections::BTreeSet, time::Duration};
+use strongroom_domain::{Recorded, State, Timestamp, UnreadableEntry};
 use strongroom_job_worker::{Log, StepError, Wake};
 use strongroom_node_clients::ReadState;
-use strongroom_store::{Position, ReadError, Subscription};
+use strongroom_store::{Position, ReadError, Record, Subscription};
 use tokio::time::{sleep, timeout};
 
 /// How often to look whether a log that has no new entries has stopped.
@@ -16,6 +16,17 @@ const LOOK_INTERVAL: Duration = Duration::from_secs(1);
 const READ_TIMEOUT: Duration = Duration::from_mins(1);
 /// How long to wait before a log that is unavailable is read again.
 const RETRY_DELAY: Duration = Duration::from_millis(100);
+
+/// Each entry after the first adds so much to [`gathering_time`].
+const GATHERING_PER_ENTRY: Duration = Duration::from_millis(5);
+const MAX_GATHERING: Duration = Duration::from_millis(100);
+
+/// Returns the time between the beginnings of two steps that cost the same for one entry as for many, such as
+/// checkpoints. It grows with the number of entries in a step, so nothing waits while the log is quiet.
+pub(crate) fn gathering_time(entries: u64) -> Duration {
+    let further_entries = u32::try_from(entries.saturating_sub(1)).unwrap_or(u32::MAX);
+    GATHERING_PER_ENTRY.saturating_mul(further_entries).min(MAX_GATHERING)
+}
 
 impl Log for Bus {
     fn now(&self) -> Timestamp {
@@ -33,7 +44,7 @@ impl Log for Bus {
     }
 }
 
-/// Calls `wake` for each event of each new entry. Retries while the log is unavailable. Returns why the log or the
+/// Calls `wake` for each stream that has new events. Retries while the log is unavailable. Returns why the log or the
 /// bus has stopped.
 async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
     let mut bus_stopped = bus.stopped();
@@ -56,12 +67,16 @@ async fn follow(bus: Bus, mut entries: Subscription, wake: Wake) -> String {
             }
             Err(error) => return bus.log().stop_reason().unwrap_or_else(|| error.to_string()),
         };
-        for record in batch {
-            match crate::recorded(&record) {
-                Ok(recorded) => recorded.each().for_each(|happened| wake(happened.stream)),
-                Err(error) => return error.to_string(),
+        let mut streams = BTreeSet::new();
+        for Record { entry, payload, .. } in batch {
+            match Recorded::streams(&payload) {
+                Ok(entry_streams) => streams.extend(entry_streams),
+                Err(reason) => {
+                    return UnreadableEntry { position: entry.position, reason }.to_string();
+                }
             }
         }
+        streams.into_iter().for_each(&wake);
     }
 }
 
@@ -119,5 +134,18 @@ impl From<OrderError> for StepError {
 impl From<Uncovered> for StepError {
     fn from(error: Uncovered) -> Self {
         Self::Unavailable(error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_busy_log_gathers_entries() {
+        assert_eq!(gathering_time(0), Duration::ZERO);
+        assert_eq!(gathering_time(1), Duration::ZERO);
+        assert_eq!(gathering_time(2), GATHERING_PER_ENTRY);
+        assert_eq!(gathering_time(u64::MAX), MAX_GATHERING);
     }
 }

@@ -1,14 +1,12 @@
 //! Amounts of an asset, with checked arithmetic and without floats.
 
 use crate::{TextError, text::as_text};
-use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 /// A quantity of one asset in its base unit: satoshi, wei. Never negative.
 ///
 /// In JSON it is a decimal string, because many parsers lose integers above 2^53.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Amount(u128);
 
 /// How [`Amount::from_json_number`] treats a fraction of a base unit.

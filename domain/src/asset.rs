@@ -11,8 +11,7 @@ use std::{
 };
 
 /// An asset on a network, written `<network>/<symbol>`, or `<network>/<symbol>#<number>` for an item of a collection.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct Asset {
     network: Network,
     /// `None` for the native coins.
@@ -135,8 +134,7 @@ as_text!(Asset);
 
 /// Identifies a token on its network: the last part of its CAIP-19 id, for example
 /// `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct TokenId {
     standard: String,
     contract: Address,

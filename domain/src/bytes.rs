@@ -2,13 +2,11 @@
 
 use crate::{TextError, text::as_text};
 use base16ct::lower;
-use serde::{Deserialize, Serialize, Serializer};
 use std::{fmt, str::FromStr};
 
 /// Public bytes, such as a key, a signature or a transaction. Never a secret, because this type can
 /// be printed.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default, Deserialize)]
-#[serde(try_from = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Bytes(pub Vec<u8>);
 
 impl Bytes {
@@ -51,13 +49,6 @@ impl FromStr for Bytes {
 }
 
 as_text!(Bytes);
-
-/// Written by hand to avoid a copy, because messages of threshold ECDSA are long.
-impl Serialize for Bytes {
-    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_str(&lower::encode_string(&self.0))
-    }
-}
 
 #[cfg(test)]
 mod tests {

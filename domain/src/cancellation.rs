@@ -37,7 +37,13 @@ struct FinalTransaction<'a> {
     spent: BTreeSet<&'a str>,
     /// The wallet that has its outputs. `None` if none are ours.
     wallet: Option<WalletId>,
-    account: AccountId,
+    /// Only a batch has more than one.
+    accounts: BTreeMap<AccountId, AccountOutcome>,
+}
+
+/// What a final transaction did with the money of one account.
+#[derive(Clone, Copy, Default)]
+struct AccountOutcome {
     fee_cap: Amount,
     paid: Amount,
     /// What had counted as paid before a reorganisation undid it.
@@ -84,18 +90,43 @@ impl<'a> FinalTransaction<'a> {
         let was_paid = attempts.undone.is_some() && request.internal.is_none();
         let signed = attempts.complete.values().map(|attempt| attempt.signed.transaction.as_str());
         let spent = coins.keys().map(|outpoint| &*outpoint.txid);
-        Some(Self {
-            transaction: decision::transaction_with_change(transfer, attempt, child)?,
-            spent: spent.chain(signed).collect(),
-            wallet,
-            account,
+        let outcome = AccountOutcome {
             // A token's amounts can't be compared with fees.
             fee_cap: if asset.is_native() { fee_cap } else { Amount::ZERO },
             paid,
             undone: if was_paid { amount } else { Amount::ZERO },
             returned,
+        };
+        let accounts = if request.is_batch() {
+            outcomes_of_batch(request, is_cancelled, was_paid)
+        } else {
+            [(account, outcome)].into()
+        };
+        Some(Self {
+            transaction: decision::transaction_with_change(transfer, attempt, child)?,
+            spent: spent.chain(signed).collect(),
+            wallet,
+            accounts,
         })
     }
+}
+
+/// Adds up the payments of a batch by account, because a false cancellation hides that all of them took effect.
+fn outcomes_of_batch(
+    batch: &TransferRequest,
+    is_cancelled: bool,
+    was_paid: bool,
+) -> BTreeMap<AccountId, AccountOutcome> {
+    let mut accounts = BTreeMap::<AccountId, AccountOutcome>::new();
+    let add = |sum: &mut Amount, amount| *sum = sum.saturating_add(amount);
+    for payout in batch.payouts() {
+        let outcome = accounts.entry(payout.account).or_default();
+        add(if is_cancelled { &mut outcome.returned } else { &mut outcome.paid }, payout.amount);
+        if was_paid {
+            add(&mut outcome.undone, payout.amount);
+        }
+    }
+    accounts
 }
 
 impl Cancellations {
@@ -108,8 +139,8 @@ impl Cancellations {
         wallets: &BTreeMap<WalletId, Wallet>,
     ) {
         let Some(new) = FinalTransaction::from_event(transfer, event, wallets) else { return };
-        if !new.returned.is_zero() {
-            self.0.entry(new.account).or_default();
+        for (account, _) in new.accounts.iter().filter(|(_, outcome)| !outcome.returned.is_zero()) {
+            self.0.entry(*account).or_default();
         }
         self.0.retain(|account, returned_by| {
             let mut amount = Amount::ZERO;
@@ -120,13 +151,13 @@ impl Cancellations {
                 }
                 !is_spent
             });
-            if *account == new.account {
-                let left = amount.saturating_add(new.undone).checked_sub(new.paid);
+            if let Some(outcome) = new.accounts.get(account) {
+                let left = amount.saturating_add(outcome.undone).checked_sub(outcome.paid);
                 // An amount up to the fee cap isn't worth a payment of its own, so it needn't be paid again.
-                let left = left.filter(|left| *left > new.fee_cap);
+                let left = left.filter(|left| *left > outcome.fee_cap);
                 // If two payments were cancelled one after the other, at most one took effect. So the
                 // larger amount covers both.
-                amount = left.unwrap_or_default().max(new.returned);
+                amount = left.unwrap_or_default().max(outcome.returned);
             }
             if let Some(wallet) = new.wallet.filter(|_| !amount.is_zero()) {
                 returned_by.insert(new.transaction.to_owned(), Returned { wallet, amount });

@@ -53,6 +53,16 @@ pub enum Command {
         /// Proves that the approver signed the statement.
         evidence: Evidence,
     },
+    /// Records that a person approved several transfers and bookings with one signature. It needs edition 2.
+    ApproveTogether {
+        /// In the statement's order.
+        proposals: Vec<ProposalId>,
+        approver: PersonId,
+        /// The approver's public key.
+        key: Bytes,
+        /// Proves that the approver signed the statement about all of them. The events don't repeat it.
+        evidence: Evidence,
+    },
     /// Withdraws a proposal, and the request that it is about.
     CancelProposal { proposal: ProposalId, person: PersonId },
     /// Closes a proposal whose time is over, or that too few people can still approve. Also closes
@@ -180,6 +190,14 @@ pub enum Command {
     // Transactions of a transfer.
     /// Reserves funds, and records a transaction that the server may then show to signers.
     AuthoriseAttempt { transfer: TransferId, attempt: AttemptAuthorised, spends: Spends },
+    /// Like [`Self::AuthoriseAttempt`], for the first attempt of a new batch, which pays several approved transfers.
+    /// Needs edition 2.
+    AuthoriseBatch {
+        batch: TransferId,
+        members: Vec<TransferId>,
+        attempt: AttemptAuthorised,
+        utxos: Vec<OutPoint>,
+    },
     /// Records a cancellation or a CPFP child, which the server may then show to signers.
     AuthoriseReturn { transfer: TransferId, returned: transfer::ReturnAuthorised },
     /// Records that a signer refused to sign a transaction.

@@ -7,15 +7,13 @@
 //! refuse a new id that isn't higher than those (`closed.rs`).
 
 use crate::{TextError, Timestamp, text::as_text};
-use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
 macro_rules! ids {
     ($($(#[$doc:meta])* $name:ident),* $(,)?) => {$(
         $(#[$doc])*
-        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-        #[serde(try_from = "String", into = "String")]
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
         pub struct $name(pub Uuid);
 
         impl fmt::Display for $name {
@@ -34,7 +32,8 @@ macro_rules! ids {
                 };
                 let id = Uuid::try_parse(text).map_err(|_| refuse())?;
                 // Each id has only one spelling. Otherwise one event could have two hashes.
-                if id.as_hyphenated().to_string() == text { Ok(Self(id)) } else { Err(refuse()) }
+                let is_canonical = id.as_hyphenated().encode_lower(&mut Uuid::encode_buffer()) == text;
+                if is_canonical { Ok(Self(id)) } else { Err(refuse()) }
             }
         }
 

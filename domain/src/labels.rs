@@ -26,8 +26,7 @@ events! {
 }
 
 /// What can have a label. Its text is `wallet-<id>`, and so on.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Labelled {
     Wallet(WalletId),
     Signer(SignerId),

@@ -9,14 +9,12 @@ use crate::{
     proposal::Subject,
     text::as_text,
 };
-use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 const MICROS_PER_DAY: u64 = 86_400_000_000;
 
 /// A day in UTC, such as `2026-12-21`. It is counted from 1970.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Date(u64);
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -69,6 +69,13 @@ impl Recorded {
         Ok(Self { head: Head { position, leaf }, time: entry.time, command, events })
     }
 
+    /// Reads only the stream of each event in a payload, which is much faster than [`Self::read`].
+    pub fn streams(payload: &[u8]) -> Result<Vec<Stream>, Unreadable> {
+        let payload = Payload::parse(payload)?;
+        let events = payload.elements().iter().skip(1).zip(1..);
+        events.map(|(element, number)| Ok(split_event(element, number)?.stream)).collect()
+    }
+
     /// The payload of an entry: JSON without white space.
     pub fn payload(
         command: &Command,
@@ -116,6 +123,18 @@ fn decode(bytes: &[u8]) -> Result<Decoded, Unreadable> {
 }
 
 fn decode_event(element: &[u8], number: usize) -> Result<(Stream, Event), Unreadable> {
+    let EventParts { stream, kind, fields } = split_event(element, number)?;
+    Ok((stream, Event::decode(kind, fields)?))
+}
+
+/// An event whose fields aren't decoded yet.
+struct EventParts<'a> {
+    stream: Stream,
+    kind: &'a str,
+    fields: &'a [u8],
+}
+
+fn split_event(element: &[u8], number: usize) -> Result<EventParts<'_>, Unreadable> {
     let malformed = || Unreadable::Shape { number };
     let content = element.strip_prefix(b"[").and_then(|rest| rest.strip_suffix(b"]"));
     // Names of streams and types contain no comma, so the fields needn't be searched for one.
@@ -126,5 +145,5 @@ fn decode_event(element: &[u8], number: usize) -> Result<(Stream, Event), Unread
     };
     let stream = serde_json::from_slice(stream).map_err(|_| malformed())?;
     let kind: &str = serde_json::from_slice(kind).map_err(|_| malformed())?;
-    Ok((stream, Event::decode(kind, fields)?))
+    Ok(EventParts { stream, kind, fields })
 }

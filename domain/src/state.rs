@@ -638,6 +638,7 @@ impl State {
         if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
             && request.internal.is_none()
+            && !request.is_batch()
             && self.is_own_address(network, &request.intent.destination)
         {
             let id = DepositId::of(network, transaction);
@@ -662,7 +663,7 @@ impl State {
                 self.waiting_transfers.remove(&(client, id));
             }
         }
-        let payment = request.filter(|request| request.internal.is_none());
+        let payment = request.filter(|request| request.internal.is_none() && !request.is_batch());
         if let Some(payment) = payment.filter(|_| transfer.is_confirmed())
             && let Ok(charter) = self.charter.in_force()
         {

@@ -5,12 +5,10 @@ use crate::{
     AccountId, ClearanceId, DepositId, KeyId, ProposalId, SignerId, TextError, TransferId,
     WalletId, text::as_text,
 };
-use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 /// The stream of an event, which is the history of one aggregate.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub enum Stream {
     Charter,
     Proposal(ProposalId),

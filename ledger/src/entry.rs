@@ -1,6 +1,8 @@
 //! An entry of the log: one line of JSON. Each entry has exactly one valid spelling, because its
 //! stored bytes are hashed.
 
+use std::fmt::Write as _;
+
 use crate::checkpoint::decimal;
 use crate::hash::Digest;
 use crate::position::Position;
@@ -13,6 +15,7 @@ pub const ENTRY_LIMIT: usize = 1024;
 /// In bytes. Most commands come back in their events, so the largest request has half of this.
 pub const PAYLOAD_LIMIT: usize = 2 * 1024 * 1024;
 
+const MAX_BYTES_WITHOUT_ACTOR: usize = 233;
 const ACTOR_LIMIT: usize = 128;
 const ACTOR_RULE: &str = "an actor of 1 to 128 of a-z 0-9 : . _ -";
 const TIME_RULE: &str = "a time such as 2026-11-22T17:18:00.000000Z";
@@ -91,9 +94,11 @@ impl<'a> EntryRef<'a> {
             return Err(EntryError::Field { rule: POSITION_RULE });
         }
         Entry::check_actor(actor)?;
-        let metadata = format!(r#""position":{position},"time":"{time}","actor":"{actor}""#);
-        let hashes = format!(r#""payload_root":"{payload_root}","prev":"{prev}""#);
-        Ok(format!("{{{metadata},{hashes}}}").into_bytes())
+        let mut line = String::with_capacity(MAX_BYTES_WITHOUT_ACTOR + actor.len());
+        // Writing to a `String` can't fail.
+        let _ = write!(line, r#"{{"position":{position},"time":"{time}","actor":"{actor}","#);
+        let _ = write!(line, r#""payload_root":"{payload_root}","prev":"{prev}"}}"#);
+        Ok(line.into_bytes())
     }
 
     pub fn to_entry(&self) -> Entry {

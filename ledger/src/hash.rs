@@ -107,9 +107,9 @@ fn digit_value(digit: u8) -> u8 {
 
 impl fmt::Display for Digest {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        // Two large numbers are printed much faster than 32 bytes.
-        let (halves, _) = self.0.as_chunks();
-        halves.iter().try_for_each(|half| write!(out, "{:032x}", u128::from_be_bytes(*half)))
+        let digit = |value: u8| DIGITS.get(usize::from(value)).copied().unwrap_or_default();
+        let pairs = self.0.map(|byte| [digit(byte >> 4), digit(byte & 0x0f)]);
+        out.write_str(str::from_utf8(pairs.as_flattened()).map_err(|_| fmt::Error)?)
     }
 }
 
@@ -136,5 +136,17 @@ impl Serialize for Digest {
 impl<'de> Deserialize<'de> for Digest {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         String::deserialize(deserializer)?.parse().map_err(de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_byte_has_two_lower_case_digits() {
+        for byte in 0..=u8::MAX {
+            assert_eq!(Digest([byte; 32]).to_string(), format!("{byte:02x}").repeat(32));
+        }
     }
 }

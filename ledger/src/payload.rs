@@ -4,7 +4,10 @@
 //! So a receipt can show one event without the others.
 
 use crate::hash::{Digest, leaf_hash, node_hash};
-use crate::tree::Frontier;
+use crate::tree::TreeHead;
+
+/// Few payloads have more elements.
+const USUAL_ELEMENTS: usize = 8;
 
 /// The elements of a payload, as they are stored.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -29,7 +32,7 @@ impl<'a> Payload<'a> {
         let content = bytes.strip_prefix(b"[").ok_or_else(|| expect(0, "["))?;
         let end = bytes.len().saturating_sub(1);
         let content = content.strip_suffix(b"]").ok_or_else(|| expect(end, "]"))?;
-        let mut elements = Vec::new();
+        let mut elements = Vec::with_capacity(USUAL_ELEMENTS);
         let mut start = 0;
         let mut depth = 0_usize;
         let mut offset = 0;
@@ -74,8 +77,7 @@ impl<'a> Payload<'a> {
         let mut elements = self.0.as_slice();
         let mut path = Vec::new();
         while elements.len() > 1 {
-            // Splits after the largest power of two below the length, as RFC 6962 does.
-            let (left, right) = elements.split_at(elements.len().next_power_of_two() / 2);
+            let (left, right) = split(elements);
             if index < left.len() {
                 path.push(Sibling::Right(root(right)));
                 elements = left;
@@ -91,11 +93,19 @@ impl<'a> Payload<'a> {
 }
 
 pub(crate) fn root(elements: &[&[u8]]) -> Digest {
-    let mut tree = Frontier::new();
-    for element in elements {
-        tree.push(leaf_hash(element), |_level, _index, _hash| ());
+    match elements {
+        [] => TreeHead::EMPTY.root,
+        [element] => leaf_hash(element),
+        _ => {
+            let (left, right) = split(elements);
+            node_hash(root(left), root(right))
+        }
     }
-    tree.root()
+}
+
+/// Splits after the largest power of two below the length, as RFC 6962 does.
+fn split<T>(elements: &[T]) -> (&[T], &[T]) {
+    elements.split_at(elements.len().next_power_of_two() / 2)
 }
 
 /// The hash beside a node on the way to the root, and its side.
@@ -118,18 +128,33 @@ impl Sibling {
     }
 }
 
-/// Returns the offset of the quotation mark that ends the text which begins at `opening`. Most bytes of a payload are
-/// in texts, so this loop does as little as it can for each.
+/// Returns the offset of the quotation mark that ends the text which begins at `opening`.
 fn closing_quote(content: &[u8], opening: usize) -> Option<usize> {
     let mut offset = opening + 1;
     loop {
-        offset += content.get(offset..)?.iter().position(|byte| matches!(byte, b'"' | b'\\'))?;
+        offset += find_quote_or_backslash(content.get(offset..)?)?;
         if content.get(offset) == Some(&b'"') {
             return Some(offset);
         }
         // The character after a backslash doesn't end the text.
         offset += 2;
     }
+}
+
+/// Looks at eight bytes at once, because most bytes of a payload are in texts.
+fn find_quote_or_backslash(bytes: &[u8]) -> Option<usize> {
+    let repeated = |byte| u64::from_le_bytes([byte; 8]);
+    // Sets the highest bit of the first byte that is zero, and no bit before it (Hacker's Delight, section 6-1).
+    let mark_zero = |word: u64| word.wrapping_sub(repeated(1)) & !word & repeated(0x80);
+    let (words, rest) = bytes.as_chunks();
+    for (index, word) in words.iter().enumerate() {
+        let word = u64::from_le_bytes(*word);
+        let marks = mark_zero(word ^ repeated(b'"')) | mark_zero(word ^ repeated(b'\\'));
+        if marks != 0 {
+            return Some(index * 8 + usize::try_from(marks.trailing_zeros() / 8).ok()?);
+        }
+    }
+    Some(words.len() * 8 + rest.iter().position(|byte| matches!(byte, b'"' | b'\\'))?)
 }
 
 fn element(content: &[u8], start: usize, end: usize) -> Result<&[u8], PayloadError> {
@@ -148,6 +173,20 @@ mod tests {
         let elements = payload.elements().iter().map(|element| str::from_utf8(element).unwrap());
         let expected = [r#"{"a":"],\\"}"#, r#"["b\",","{",[1,2]]"#, "3"];
         assert_eq!(elements.collect::<Vec<_>>(), expected);
+    }
+
+    #[test]
+    fn quotes_and_backslashes_are_found_among_any_bytes() {
+        for filler in 0..=u8::MAX {
+            for wanted in [b'"', b'\\', b'#'] {
+                for offset in 0..19 {
+                    let mut bytes = [filler; 19];
+                    bytes[offset] = wanted;
+                    let expected = bytes.iter().position(|byte| matches!(byte, b'"' | b'\\'));
+                    assert_eq!(find_quote_or_backslash(&bytes), expected, "{bytes:?}");
+                }
+            }
+        }
     }
 
     #[test]

@@ -36,7 +36,14 @@ pub(crate) fn head(db: &Connection) -> rusqlite::Result<Head> {
 /// Applies entries that follow the head: all or none of them.
 pub(crate) fn batch(db: &Connection, entries: &[Entry]) -> Result<Head, RunError> {
     let transaction = db.unchecked_transaction()?;
-    let mut head = head(&transaction)?;
+    let head = within_transaction(&transaction, entries)?;
+    transaction.commit()?;
+    Ok(head)
+}
+
+/// Applies entries that follow the head. The caller has begun a transaction, and must undo it after an error.
+pub(crate) fn within_transaction(db: &Connection, entries: &[Entry]) -> Result<Head, RunError> {
+    let mut head = head(db)?;
     for entry in entries {
         let position = entry.recorded.head.position;
         if Some(position) != head.position.next() {
@@ -45,21 +52,21 @@ pub(crate) fn batch(db: &Connection, entries: &[Entry]) -> Result<Head, RunError
         }
         for happened in entry.events() {
             for report in REPORTS {
-                (report.fold)(&Rows::new(&transaction, report, position), &happened)
+                (report.fold)(&Rows::new(db, report, position), &happened)
                     .map_err(|error| error.at(position))?;
             }
         }
         head = entry.recorded.head;
     }
-    transaction
-        .prepare_cached("UPDATE head SET position = ?1, leaf = ?2 WHERE id = 1")?
+    db.prepare_cached("UPDATE head SET position = ?1, leaf = ?2 WHERE id = 1")?
         .execute(params![stored_number(head.position.get()), head.leaf.to_string()])?;
-    transaction.commit()?;
     Ok(head)
 }
 
 /// Empties all reports, so that the next batch begins with the first entry.
 pub(crate) fn empty(db: &Connection) -> rusqlite::Result<()> {
+    // SQLite keeps a copy of each table while it deletes the rows, which may not fit into memory.
+    db.pragma_update(None, "temp_store", "FILE")?;
     let transaction = db.unchecked_transaction()?;
     for report in REPORTS {
         transaction.execute(&format!("DELETE FROM [{}]", report.name), [])?;
@@ -68,5 +75,6 @@ pub(crate) fn empty(db: &Connection) -> rusqlite::Result<()> {
     transaction.execute("DELETE FROM sqlite_sequence", [])?;
     let no_leaf = Digest::default().to_string();
     transaction.execute("UPDATE head SET position = 0, leaf = ?1 WHERE id = 1", [no_leaf])?;
-    transaction.commit()
+    transaction.commit()?;
+    db.pragma_update(None, "temp_store", "MEMORY")
 }

@@ -1,7 +1,12 @@
 //! A read model: the file with all reports, which follows a log. One connection writes, and several
 //! read.
+//!
+//! A commit writes a page of each table and index that has changed, however little. So while the log is busy, entries
+//! are *applied* to an open transaction, which is in memory, and *committed* together later. Whoever waits for one of
+//! these two stages makes it happen at once. After a crash, the entries that weren't committed are applied again.
 
 use crate::{
+    Filter, Report, Row,
     apply::{self, Entry},
     error::{Behind, OpenError, QueryError, RunError},
     reader::Pool,
@@ -11,25 +16,73 @@ use crate::{
 use rusqlite::Connection;
 use std::convert::Infallible;
 use std::path::Path;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use strongroom_domain::{Head, Recorded, UnreadableEntry};
-use strongroom_store::{Position, ReadError, ReadLog, Record};
-use tokio::sync::watch;
+use strongroom_store::{Position, ReadError, ReadLog, Record, Subscription};
+use tokio::sync::{Mutex, watch};
 use tokio::time::Instant;
 
 /// How many queries can run at the same time. Others wait.
 const READER_COUNT: usize = 4;
 /// How long to wait before the log is read again, after it couldn't be read.
 const RETRY_INTERVAL: Duration = Duration::from_millis(250);
+/// How long new entries are collected before they are applied, unless somebody waits for them.
+const APPLY_INTERVAL: Duration = Duration::from_millis(50);
+/// How long a transaction stays open while the log is busy, unless somebody waits for its commit.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Clones share the same read model.
 #[derive(Clone)]
 pub struct Projections {
-    writer: Arc<Mutex<Connection>>,
+    /// `None` after a write has failed.
+    writer: Arc<Mutex<Option<Connection>>>,
     readers: Arc<Pool>,
-    /// The last entry that the reports contain.
-    applied_head: Arc<watch::Sender<Head>>,
+    /// The entries that the writing connection sees.
+    applied: ReportStage,
+    /// The entries that all connections see.
+    committed: ReportStage,
+}
+
+/// A step on the way of entries into the file.
+#[derive(Clone)]
+struct ReportStage {
+    /// The last entry that has come this far.
+    head: watch::Sender<Head>,
+    /// The highest position for which somebody has waited.
+    wanted: watch::Sender<u64>,
+}
+
+impl ReportStage {
+    fn new(head: Head) -> Self {
+        Self { head: watch::Sender::new(head), wanted: watch::Sender::new(0) }
+    }
+
+    fn position(&self) -> u64 {
+        self.head.borrow().position.get()
+    }
+
+    async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
+        self.wanted.send_modify(|wanted| *wanted = position.max(*wanted));
+        let mut heads = self.head.subscribe();
+        let has_entry = heads.wait_for(|head| head.position.get() >= position);
+        // The sender lives as long as this handle, so only the deadline ends the wait early.
+        if let Ok(Ok(_)) = tokio::time::timeout_at(deadline, has_entry).await {
+            return Ok(());
+        }
+        Err(Behind { wanted: position, reached: self.position() })
+    }
+
+    /// Returns as soon as somebody waits for an entry that hasn't come this far.
+    async fn until_wanted(&self) {
+        let reached = self.position();
+        drop(self.wanted.subscribe().wait_for(|wanted| *wanted > reached).await);
+    }
+
+    fn is_wanted(&self) -> bool {
+        let reached = self.position();
+        *self.wanted.borrow() > reached
+    }
 }
 
 impl Projections {
@@ -41,25 +94,36 @@ impl Projections {
         let head = apply::head(&writer)?;
         Ok(Self {
             readers: Arc::new(Pool::open(path, READER_COUNT)?),
-            writer: Arc::new(Mutex::new(writer)),
-            applied_head: Arc::new(watch::Sender::new(head)),
+            writer: Arc::new(Mutex::new(Some(writer))),
+            applied: ReportStage::new(head),
+            committed: ReportStage::new(head),
         })
     }
 
-    /// The last entry that the reports contain.
+    /// The last entry that was applied.
     pub fn head(&self) -> Head {
-        *self.applied_head.borrow()
+        *self.applied.head.borrow()
     }
 
-    /// Waits until the reports contain the entry at `position`.
+    /// Waits until [`Self::find_applied`] sees the entry at `position`. This needs no write to the disk.
+    pub async fn wait_until_applied(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
+        self.applied.wait_for(position, deadline).await
+    }
+
+    /// Reads a row with all changes that were applied, committed or not. `filter` must name the row's key, because
+    /// no entry is applied meanwhile, and because this runs on the caller's thread.
+    pub async fn find_applied(
+        &self,
+        report: &'static Report,
+        filter: &Filter,
+    ) -> Result<Option<Row>, QueryError> {
+        let writer = self.writer.lock().await;
+        View::new(writer.as_ref().ok_or(QueryError::Closed)?).find(report, filter)
+    }
+
+    /// Waits until snapshots contain the entry at `position`.
     pub async fn wait_for(&self, position: u64, deadline: Instant) -> Result<(), Behind> {
-        let mut heads = self.applied_head.subscribe();
-        let has_entry = heads.wait_for(|head| head.position.get() >= position);
-        // The sender lives as long as this handle, so only the deadline ends the wait early.
-        if let Ok(Ok(_)) = tokio::time::timeout_at(deadline, has_entry).await {
-            return Ok(());
-        }
-        Err(Behind { wanted: position, reached: self.head().position.get() })
+        self.committed.wait_for(position, deadline).await
     }
 
     /// Reads one snapshot. Blocks, so async code must use [`Self::read`].
@@ -91,16 +155,45 @@ impl Projections {
         .await
     }
 
+    /// Commits the open transaction, if there is one.
+    async fn commit(&self) -> Result<Head, RunError> {
+        self.write(|db| {
+            if !db.is_autocommit() {
+                db.execute_batch("COMMIT")?;
+            }
+            Ok(apply::head(db)?)
+        })
+        .await
+    }
+
+    /// Applies entries to the open transaction, or begins one.
+    async fn apply(&self, batch: Vec<Record>) -> Result<Head, RunError> {
+        self.write(move |db| {
+            let entries = batch.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
+            if db.is_autocommit() {
+                db.execute_batch("BEGIN IMMEDIATE")?;
+            }
+            apply::within_transaction(db, &entries)
+        })
+        .await
+    }
+
     async fn write<F>(&self, work: F) -> Result<Head, RunError>
     where
         F: FnOnce(&Connection) -> Result<Head, RunError> + Send + 'static,
     {
         let this = self.clone();
+        let mut writer = Arc::clone(&self.writer).lock_owned().await;
         let written = tokio::task::spawn_blocking(move || {
-            let db = this.writer.lock().unwrap_or_else(PoisonError::into_inner);
+            // An error or a panic closes the connection. That undoes its transaction, so nobody sees half an entry.
+            let db = writer.take().ok_or(RunError::Closed)?;
             let head = work(&db)?;
             // Sent while the lock is held, so that heads arrive in order.
-            this.applied_head.send_replace(head);
+            this.applied.head.send_replace(head);
+            if db.is_autocommit() {
+                this.committed.head.send_replace(head);
+            }
+            *writer = Some(db);
             Ok(head)
         });
         written.await.unwrap_or(Err(RunError::Closed))
@@ -127,10 +220,38 @@ impl Projections {
         let next = self.matching_head(&**log).await?.position.next();
         let mut subscription = Arc::clone(log).subscribe(next.unwrap_or(Position::LAST));
         loop {
-            let batch = subscription.next_batch().await?;
-            let entries = batch.iter().map(decode).collect::<Result<Vec<_>, _>>()?;
-            let head = self.write(move |db| apply::batch(db, &entries)).await?;
-            tracing::debug!(position = %head.position, "applied entries to the read model");
+            self.fill_transaction(&**log, &mut subscription).await?;
+            let head = self.commit().await?;
+            tracing::debug!(position = %head.position, "committed entries to the read model");
+        }
+    }
+
+    /// Waits for new entries, and applies them until it is time to commit.
+    async fn fill_transaction(
+        &self,
+        log: &dyn ReadLog,
+        subscription: &mut Subscription,
+    ) -> Result<(), RunError> {
+        subscription.ready().await;
+        let began = Instant::now();
+        loop {
+            let log_end = log.head().position;
+            let head = self.apply(subscription.next_batch().await?).await?;
+            if self.committed.is_wanted() || began.elapsed() >= COMMIT_INTERVAL {
+                return Ok(());
+            }
+            // Reports that are more than a page behind the log catch up without a pause.
+            if head.position >= log_end {
+                tokio::select! {
+                    () = tokio::time::sleep(APPLY_INTERVAL) => {}
+                    () = self.applied.until_wanted() => {}
+                    () = self.committed.until_wanted() => {}
+                }
+            }
+            // The next entry may take long, so the transaction doesn't wait for it.
+            if log.head().position <= head.position {
+                return Ok(());
+            }
         }
     }
 
@@ -138,7 +259,7 @@ impl Projections {
     /// emptied.
     async fn matching_head(&self, log: &dyn ReadLog) -> Result<Head, RunError> {
         // This waits for all writes, including those of a dropped `run`.
-        let head = self.write(|db| Ok(apply::head(db)?)).await?;
+        let head = self.commit().await?;
         if head.position == Position::START {
             return Ok(head);
         }

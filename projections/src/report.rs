@@ -10,6 +10,10 @@ use strongroom_domain::{
     labels::{LabelEvent, Labelled},
 };
 
+/// The index of a report's first column in its table and in queries, after `row` and `position`. Cells are read by
+/// their indexes, because each name would be compared with all others.
+pub(crate) const FIRST_OWN_COLUMN: usize = 2;
+
 pub struct Report {
     /// The name of its table.
     pub name: &'static str,
@@ -75,8 +79,10 @@ impl LoggedEvent<'_> {
 impl Report {
     pub(crate) fn create_table(&self) -> String {
         // With AUTOINCREMENT, a new row never gets the number of a deleted one, after which a list may go on.
+        // That costs a write for each row, so reports that only ever add rows do without it.
+        let numbering = if self.key.contains(&"position") { "" } else { " AUTOINCREMENT" };
         let mut sql = format!(
-            "CREATE TABLE [{}] (row INTEGER PRIMARY KEY AUTOINCREMENT, position INTEGER NOT NULL",
+            "CREATE TABLE [{}] (row INTEGER PRIMARY KEY{numbering}, position INTEGER NOT NULL",
             self.name
         );
         let stored = || self.columns.iter().filter(|column| column.is_stored());
@@ -269,8 +275,9 @@ impl<'a> Rows<'a> {
         let Some(stored) = rows.next()? else { return Ok(None) };
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
-        for column in self.report.columns.iter().filter(|column| column.is_stored()) {
-            let value = column.to_json(stored.get(column.name)?).map_err(FoldError::Misfit)?;
+        let columns = self.report.columns.iter().filter(|column| column.is_stored());
+        for (column, index) in columns.zip(FIRST_OWN_COLUMN..) {
+            let value = column.to_json(stored.get(index)?).map_err(FoldError::Misfit)?;
             row.set(column.name, value);
         }
         Ok(Some(row))
@@ -280,6 +287,14 @@ impl<'a> Rows<'a> {
     pub(crate) fn missing(&self, key: &[&dyn Display]) -> FoldError {
         FoldError::Misfit(format!("there is no {} {}", self.report.row, describe_key(key)))
     }
+}
+
+/// Joins the columns of two objects, so that one statement writes them. Each statement writes the whole row again.
+pub(crate) fn joined(mut columns: Value, further_columns: Value) -> Value {
+    if let (Value::Object(columns), Value::Object(further)) = (&mut columns, further_columns) {
+        columns.extend(further);
+    }
+    columns
 }
 
 fn text_cells(key: &[&dyn Display]) -> impl Iterator<Item = Cell> {

@@ -10,6 +10,8 @@ use strongroom_store::open_read_only;
 const APPLICATION_ID: i32 = 0x5352_726d;
 /// How many prepared statements a connection keeps, so that SQLite doesn't parse them again.
 const STATEMENT_CACHE_SIZE: usize = 128;
+/// The writing connection's cache, in KiB. If the changes of a transaction don't fit, SQLite writes pages several times.
+const WRITER_CACHE_KIB: i32 = 32 * 1024;
 
 const HEAD: &str = "
 CREATE TABLE head (
@@ -70,6 +72,10 @@ fn connect(path: &Path) -> Result<Connection, OpenError> {
     db.pragma_update(None, "journal_mode", "WAL")?;
     // A power failure can undo whole batches, which are then applied again.
     db.pragma_update(None, "synchronous", "NORMAL")?;
+    // A negative size is in KiB.
+    db.pragma_update(None, "cache_size", -WRITER_CACHE_KIB)?;
+    // A statement with triggers first copies each page that it changes. For a transfer, these would go to a file.
+    db.pragma_update(None, "temp_store", "MEMORY")?;
     Ok(db)
 }
 

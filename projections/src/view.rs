@@ -4,7 +4,10 @@
 //! which it reads too many rows, the query of a page names a better one, and it is refused after too many steps.
 
 use crate::{
-    Kind, Owner, Report, Row, apply, error::QueryError, report::stored_number, search::Narrowing,
+    Kind, Owner, Report, Row, apply,
+    error::QueryError,
+    report::{FIRST_OWN_COLUMN, stored_number},
+    search::Narrowing,
 };
 use rusqlite::{
     Connection, ErrorCode, OptionalExtension as _, params_from_iter, types::Value as Cell,
@@ -365,13 +368,16 @@ impl<'a> View<'a> {
     fn read(&self, report: &'static Report, stored: &rusqlite::Row<'_>) -> Result<Row, QueryError> {
         let mut row = Row::default();
         row.set("position", stored.get::<_, i64>("position")?);
+        let mut index = FIRST_OWN_COLUMN;
         for column in report.columns {
             let value = if let Kind::Rows(others) = column.kind {
                 let key = report.key.first().copied().unwrap_or_default();
                 let rows = self.matching(others, key, &[row.text(key).to_owned()])?;
                 rows.into_iter().map(|row| Value::Object(row.0)).collect()
             } else {
-                column.to_json(stored.get(column.name)?).map_err(QueryError::Damaged)?
+                let cell = stored.get(index)?;
+                index += 1;
+                column.to_json(cell).map_err(QueryError::Damaged)?
             };
             row.set(column.name, value);
         }
@@ -489,7 +495,7 @@ fn add_conditions(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{Column, DEPOSITS, REFUSALS, REPORTS, TRANSFERS, schema};
+    use crate::{ADDRESSES, Column, DEPOSITS, REFUSALS, REPORTS, TRANSFERS, schema};
     use serde_json::json;
 
     /// The steps by which SQLite reads the parts of a page.
@@ -631,6 +637,19 @@ mod tests {
         let filter = Filter { cells: cells.into(), ..Filter::default() }.sorted_by("value", None);
         let (rows, _) = View::new(&db).page(&TRANSFERS, &filter, Page::newest(100)).unwrap();
         assert_eq!(rows.len(), 100);
+    }
+
+    #[test]
+    fn an_address_does_not_read_all_deposits_of_its_wallet() {
+        let db = schema::temporary().unwrap();
+        for sql in ADDRESSES.columns.iter().filter_map(|column| column.sql) {
+            let query = format!("EXPLAIN QUERY PLAN SELECT ({sql}) FROM addresses");
+            let mut statement = db.prepare(&query).unwrap();
+            let steps = statement.query_map([], |row| row.get::<_, String>("detail")).unwrap();
+            for step in steps.map(Result::unwrap).filter(|step| step.contains("deposits")) {
+                assert!(step.contains("deposits_by_address (address=?)"), "{step}");
+            }
+        }
     }
 
     #[test]

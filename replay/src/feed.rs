@@ -1,26 +1,29 @@
-//! Reads entries on one thread, and hashes and decodes them on others. Returns them in order, because
-//! the caller can check an entry only after those before it. Only a few batches are in memory at a time.
+//! Reads, hashes and decodes entries on several threads. Returns them in order, because the caller can check
+//! an entry only after those before it. Only a few batches are in memory at a time.
 
 use crate::{
     finding::Finding,
     prepared::{Depth, Prepared, Raw},
-    source::Source,
+    source::{PAGE_ENTRIES, Source},
 };
 use indicatif::ProgressBar;
 use std::collections::VecDeque;
-use std::sync::mpsc::{Receiver, Sender, SyncSender, channel, sync_channel};
+use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
 use std::thread::JoinHandle;
 use strongroom_ledger::export::Pair;
 
-/// A batch ends after this many bytes or entries. This is enough to make the cost of passing it on
+/// A batch ends after this many bytes, or after [`PAGE_ENTRIES`]. This is enough to make the cost of passing it on
 /// negligible.
 const BATCH_BYTES: usize = 1 << 20;
-const BATCH_ENTRIES: usize = 512;
-/// How many batches can wait before and after each worker. More would only need more memory.
+/// How many batches can wait after each worker. More would only need more memory.
 const MAX_QUEUED_BATCHES: usize = 2;
 
-/// A batch, or `None` at the end. Without `None`, the thread ended unexpectedly.
-type BatchResult<T> = Result<Option<VecDeque<T>>, Finding>;
+/// The entries that a worker has read in one turn.
+struct Batch {
+    entries: VecDeque<Prepared>,
+    /// Why nothing follows: the source has ended, or there was an error.
+    end: Option<Result<(), Finding>>,
+}
 
 /// Entries that are ready to be checked.
 pub(crate) enum Feed<'a> {
@@ -30,58 +33,53 @@ pub(crate) enum Feed<'a> {
     Threads(Box<Threads>),
 }
 
-/// A reader and its workers. Worker *n* modulo their number gets batch *n*, so the batches needn't
-/// be sorted.
+/// Workers that take turns: each reads a batch, passes the source on, and prepares the batch while its processor still
+/// has the bytes in its cache. So the batches needn't be sorted.
 pub(crate) struct Threads {
-    workers: Vec<Receiver<BatchResult<Prepared>>>,
-    next_worker: usize,
-    batch: VecDeque<Prepared>,
-    /// Entries that were checked, and whose memory goes back to the reader.
+    /// The first one has made `batch`.
+    workers: VecDeque<Worker>,
+    batch: Batch,
+    /// The entries of `batch` that were checked.
     checked_pairs: Vec<Pair>,
-    to_reader: Sender<Vec<Pair>>,
-    ended: bool,
-    reader: Option<JoinHandle<Source>>,
     source: Option<Source>,
     progress: ProgressBar,
 }
 
+struct Worker {
+    batches: Receiver<Batch>,
+    /// Takes back the memory of checked entries.
+    checked_pairs: Sender<Vec<Pair>>,
+    /// The worker that reads last returns the source.
+    thread: JoinHandle<Option<Source>>,
+}
+
 impl Feed<'_> {
     pub(crate) fn threads(source: Source, depth: Depth) -> Self {
-        let count = std::thread::available_parallelism().map_or(2, usize::from);
-        let mut worker_inputs = Vec::new();
-        let mut workers = Vec::new();
-        for _ in 0..count {
-            let (input, batches) = sync_channel(MAX_QUEUED_BATCHES);
-            let (out, prepared) = sync_channel(MAX_QUEUED_BATCHES);
-            std::thread::spawn(move || work(&batches, &out, depth));
-            worker_inputs.push(input);
-            workers.push(prepared);
-        }
         let progress = source.progress.clone();
-        let (to_reader, checked_pairs) = channel();
-        let reader = Some(std::thread::spawn(move || read(source, &worker_inputs, &checked_pairs)));
+        let count = std::thread::available_parallelism().map_or(2, usize::from);
+        let (mut senders, turns): (Vec<_>, Vec<_>) = (0..count).map(|_| channel()).unzip();
+        // The first worker begins, and each one passes the source to the next.
+        drop(senders.first().map(|first| first.send(source)));
+        senders.rotate_left(1);
+        let start = |(turns, next_worker)| Worker::start(turns, next_worker, depth);
+        let mut workers: VecDeque<_> = turns.into_iter().zip(senders).map(start).collect();
+        // The empty batch at the beginning counts as the last worker's.
+        workers.rotate_right(1);
+        let batch = Batch { entries: VecDeque::new(), end: None };
         Feed::Threads(Box::new(Threads {
             workers,
-            next_worker: 0,
-            batch: VecDeque::new(),
+            batch,
             checked_pairs: Vec::new(),
-            to_reader,
-            ended: false,
-            reader,
             source: None,
             progress,
         }))
     }
 
-    /// Returns the memory of an entry to the reader's thread. If one thread allocates and another
+    /// Returns the memory of an entry to the thread that read it. If one thread allocates and another
     /// one frees, both wait for the allocator's lock, which halved the speed.
     pub(crate) fn recycle(&mut self, prepared: Prepared) {
         if let Self::Threads(threads) = self {
             threads.checked_pairs.push(prepared.raw.pair);
-            if threads.checked_pairs.len() >= BATCH_ENTRIES {
-                // If the reader has ended, the memory is freed here.
-                drop(threads.to_reader.send(std::mem::take(&mut threads.checked_pairs)));
-            }
         }
     }
 
@@ -106,7 +104,7 @@ fn thread_ended() -> Finding {
     Finding::unreadable("the thread that reads the source ended unexpectedly")
 }
 
-/// After a fault the reader's thread may still have the source, but its bar must not stay above the result.
+/// After a fault a worker may still have the source, but its bar must not stay above the result.
 impl Drop for Threads {
     fn drop(&mut self) {
         self.progress.finish_and_clear();
@@ -115,82 +113,75 @@ impl Drop for Threads {
 
 impl Threads {
     fn next(&mut self) -> Result<Option<Prepared>, Finding> {
-        while self.batch.is_empty() && !self.ended {
-            let worker = self.workers.get(self.next_worker).ok_or_else(thread_ended)?;
-            let batch = worker.recv().map_err(|_| thread_ended())?;
-            self.next_worker =
-                self.next_worker.saturating_add(1).checked_rem(self.workers.len()).unwrap_or(0);
-            match batch? {
-                Some(batch) => self.batch = batch,
-                None => self.ended = true,
+        while self.batch.entries.is_empty() {
+            // Entries before an error are checked first, because they can explain it.
+            if let Some(end) = &self.batch.end {
+                return end.clone().map(|()| None);
             }
+            let worker = self.workers.front().ok_or_else(thread_ended)?;
+            // If the worker has ended, the memory is freed here.
+            drop(worker.checked_pairs.send(std::mem::take(&mut self.checked_pairs)));
+            self.workers.rotate_left(1);
+            let batch = self.workers.front().and_then(|worker| worker.batches.recv().ok());
+            self.batch = batch.ok_or_else(thread_ended)?;
         }
-        Ok(self.batch.pop_front())
+        Ok(self.batch.entries.pop_front())
     }
 
-    /// Ends the reader's thread, and gets the source back.
+    /// Ends the workers, and gets the source back.
     fn source(&mut self) -> Result<&mut Source, Finding> {
-        if let Some(reader) = self.reader.take() {
-            // Without receivers, the workers end, and then the reader.
-            self.workers.clear();
-            self.source = reader.join().ok();
+        // All receivers are dropped first, because a worker that still has one would wait for it.
+        let threads: Vec<_> = self.workers.drain(..).map(|worker| worker.thread).collect();
+        if let Some(source) = threads.into_iter().find_map(|thread| thread.join().ok().flatten()) {
+            self.source = Some(source);
         }
         self.source.as_mut().ok_or_else(thread_ended)
     }
 }
 
-/// Reads batches until the end, the first error, or until the receivers are dropped.
-fn read(
-    mut source: Source,
-    worker_inputs: &[SyncSender<BatchResult<Raw>>],
-    checked_pairs: &Receiver<Vec<Pair>>,
-) -> Source {
-    let mut worker_inputs = worker_inputs.iter().cycle();
-    let mut send = |batch| worker_inputs.next().is_some_and(|input| input.send(batch).is_ok());
-    loop {
-        // Frees the memory of checked entries on this thread, which has allocated it.
-        checked_pairs.try_iter().for_each(drop);
-        let (batch, end) = read_batch(&mut source);
-        // Entries before an error are checked first, because they can explain it.
-        let is_received = send(Ok(Some(batch)));
-        if let Some(end) = end {
-            send(end.map(|()| None));
-            return source;
-        }
-        if !is_received {
-            return source;
-        }
+impl Worker {
+    /// Starts a thread that reads a batch whenever it gets the source from `turns`. If one worker ends, so does the next
+    /// one, because its channel is closed.
+    fn start(turns: Receiver<Source>, next_worker: Sender<Source>, depth: Depth) -> Self {
+        let (out, batches) = sync_channel(MAX_QUEUED_BATCHES);
+        let (checked_pairs, to_free) = channel();
+        let thread = std::thread::spawn(move || {
+            let send = |raw: Vec<Raw>, end| {
+                let entries = raw.into_iter().map(|raw| Prepared::of(raw, depth)).collect();
+                out.send(Batch { entries, end }).is_ok()
+            };
+            loop {
+                let mut source = turns.recv().ok()?;
+                to_free.try_iter().for_each(drop);
+                let (raw, end) = read_batch(&mut source);
+                if end.is_some() {
+                    send(raw, end);
+                    return Some(source);
+                }
+                next_worker.send(source).ok()?;
+                if !send(raw, None) {
+                    return turns.recv().ok();
+                }
+            }
+        });
+        Self { batches, checked_pairs, thread }
     }
 }
 
 /// Reads a batch. If nothing follows, also returns why: the source has ended, or there was an error.
-fn read_batch(source: &mut Source) -> (VecDeque<Raw>, Option<Result<(), Finding>>) {
-    let mut batch = VecDeque::with_capacity(BATCH_ENTRIES);
+fn read_batch(source: &mut Source) -> (Vec<Raw>, Option<Result<(), Finding>>) {
+    let mut batch = Vec::with_capacity(PAGE_ENTRIES);
     let mut bytes = 0_usize;
-    while bytes < BATCH_BYTES && batch.len() < BATCH_ENTRIES {
+    while bytes < BATCH_BYTES && batch.len() < PAGE_ENTRIES {
         match source.read() {
             Ok(Some(raw)) => {
                 let length = raw.pair.entry.len().saturating_add(raw.pair.payload.len());
                 bytes = bytes.saturating_add(length);
-                batch.push_back(raw);
+                batch.push(raw);
             }
             Ok(None) => return (batch, Some(Ok(()))),
             Err(error) => return (batch, Some(Err(error))),
         }
     }
     (batch, None)
-}
-
-fn work(
-    batches: &Receiver<BatchResult<Raw>>,
-    out: &SyncSender<BatchResult<Prepared>>,
-    depth: Depth,
-) {
-    while let Ok(batch) = batches.recv() {
-        let prepare =
-            |batch: VecDeque<Raw>| batch.into_iter().map(|raw| Prepared::of(raw, depth)).collect();
-        if out.send(batch.map(|batch| batch.map(prepare))).is_err() {
-            return;
-        }
-    }
 }

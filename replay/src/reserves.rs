@@ -437,7 +437,9 @@ fn reconciling_items(
             add(seen.wallet, seen.asset, Stream::Deposit(*id), seen.amount);
         }
     }
-    for (id, transfer) in &state.transfers {
+    // A batch stands for its members, so they would count twice.
+    for (id, transfer) in state.transfers.iter().filter(|(_, transfer)| transfer.batch().is_none())
+    {
         let Some(attempts) = transfer.watched() else { continue };
         let stream = Stream::Transfer(*id);
         let intent = &attempts.request.intent;

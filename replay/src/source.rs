@@ -12,13 +12,16 @@ use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
 use strongroom_ledger::Head;
 use strongroom_ledger::export::{Pair, Reader};
-use strongroom_store::{LogLocation, Options, PAGE_LIMIT, RawLog, RawRow};
+use strongroom_store::{LogLocation, Options, RawLog, RawRow};
 
 /// The first bytes of every SQLite file.
 const SQLITE_HEADER: &[u8] = b"SQLite format 3\0";
 
 /// How much of an export is read at once.
 const BUFFER_BYTES: usize = 1 << 20;
+
+/// How many entries of a database are read at once. A processor's cache has room for them.
+pub(crate) const PAGE_ENTRIES: usize = 256;
 
 /// A log in a database, read in pages.
 struct StoredLog {
@@ -140,7 +143,7 @@ impl Source {
 impl StoredLog {
     fn next(&mut self) -> Result<Option<Raw>, Finding> {
         if self.page.is_empty() {
-            let page = self.runtime.block_on(self.log.raw_after(self.last_position, PAGE_LIMIT));
+            let page = self.runtime.block_on(self.log.raw_after(self.last_position, PAGE_ENTRIES));
             self.page = page.map_err(Finding::unreadable)?.into();
         }
         let Some(RawRow { stored_position, entry, payload }) = self.page.pop_front() else {

@@ -136,6 +136,10 @@ fn attempts(state: &State, id: TransferId) -> Result<&Attempts, EventError> {
 
 /// Checks the current attempt with the same rules as signers.
 fn check_attempt(state: &State, id: TransferId, time: Timestamp) -> Result<(), EventError> {
+    // A member's attempt is a copy of its batch's, which is in the same entry and has the transaction.
+    if state.transfers.get(&id).is_some_and(|transfer| transfer.batch().is_some()) {
+        return Ok(());
+    }
     let attempt = attempts(state, id)?.current.attempt;
     let checked =
         TransferContext::of(state, id).and_then(|context| strongroom_chains::check(&context, time));

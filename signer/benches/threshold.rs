@@ -167,7 +167,12 @@ fn sign(
 ) -> Outcome<Shares> {
     let payloads = vec![SigningPayload { path, message: DIGEST.to_vec() }];
     let id = [session; 32];
-    let session = SigningSession { id, signers: (1..=threshold).collect(), payloads };
+    let session = SigningSession {
+        id,
+        signers: (1..=threshold).collect(),
+        payloads,
+        verifies_own_part: false,
+    };
     let signers = shares.iter().take(threshold.into());
     let started = signers.map(|(id, share)| Ok((*id, share.start_signing(&session)?)));
     run(started.collect::<Result<_, RoundError>>()?, keys)

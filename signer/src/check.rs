@@ -13,6 +13,9 @@ use strongroom_domain::{
 /// [`check`] creates this type.
 pub struct Checked {
     pub transfer: TransferId,
+    /// The members if it is a batch's, also for a cancellation. That frees their money, so it must exclude whatever else
+    /// may have paid them.
+    pub members: Vec<TransferId>,
     pub attempt: u32,
     pub network: Network,
     pub signers: Vec<SignerId>,
@@ -43,14 +46,16 @@ pub fn check(
     }
     let chains::Checked { sign, exclusion } =
         chains::check(&TransferContext::from(authorised), now)?;
+    let request = &authorised.attempts().request;
     Ok(Checked {
         transfer: authorised.intent().transfer,
+        members: request.payouts().iter().map(|payout| payout.transfer).collect(),
         attempt: attempt.attempt,
         network: authorised.intent().network(),
         signers: attempt.signers.clone(),
         key: attempt.key,
         active: authorised.key().clone(),
-        from: authorised.attempts().request.sender(),
+        from: request.sender(),
         bytes: attempt.unsigned.clone(),
         payloads: sign,
         exclusion,

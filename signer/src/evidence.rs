@@ -84,6 +84,9 @@ impl Evidence {
         match event {
             TransferEvent::Requested(_)
             | TransferEvent::MoveRequested(_)
+            | TransferEvent::BatchFormed(_)
+            | TransferEvent::Batched(_)
+            | TransferEvent::Unbatched(_)
             | TransferEvent::Cleared(_)
             | TransferEvent::Approved(_)
             | TransferEvent::FeeCapRaised(_)

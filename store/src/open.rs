@@ -1,6 +1,7 @@
 //! How a log is opened, and why it can't be.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use crate::read::ReadError;
 
@@ -47,13 +48,16 @@ impl From<ReadError> for OpenError {
     }
 }
 
-/// How a log is used. The defaults are for a server.
+/// How a log is used. The defaults answer each append as soon as possible.
 #[derive(Clone)]
 pub struct Options {
     /// How many appends can wait. Further ones are refused immediately.
     pub queue: usize,
     /// How many appends can share one fsync.
     pub batch: usize,
+    /// The longest pause between two commits on SQLite while many callers append at once. With a pause, more of them
+    /// share a commit, which saves processor time. A single caller never waits.
+    pub max_commit_pause: Duration,
     /// How many callers can read at the same time.
     pub readers: usize,
     /// The file with the database's password, mode 0600. SQLite needs none.
@@ -62,6 +66,7 @@ pub struct Options {
 
 impl Default for Options {
     fn default() -> Self {
-        Self { queue: 4096, batch: 1024, readers: 4, password_file: None }
+        let max_commit_pause = Duration::ZERO;
+        Self { queue: 4096, batch: 1024, max_commit_pause, readers: 4, password_file: None }
     }
 }

@@ -10,6 +10,7 @@ use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
+use std::time::Duration;
 
 use strongroom_ledger::Head;
 use tokio::sync::mpsc::error::TrySendError;
@@ -23,6 +24,9 @@ use crate::tree::CompletedHashes;
 
 /// The reason why a log has stopped if its sequencer gave none, because it panicked.
 const ENDED: &str = "its sequencer ended";
+
+/// Each append of a batch after the first makes the pause before the next batch so much longer.
+const PAUSE_PER_APPEND: Duration = Duration::from_millis(2);
 
 /// Stored answers, by caller and idempotency key.
 pub type OutcomesByKey = HashMap<(String, String), StoredOutcome>;
@@ -61,6 +65,9 @@ pub struct Sequencer {
     /// The end of what is durable.
     tip: Tip,
     max_appends: usize,
+    max_pause: Duration,
+    /// The pause after the last batch. See [`Options::max_commit_pause`].
+    pause: Duration,
     /// An append that has left the queue, but is in no batch yet.
     next: Option<QueuedAppend>,
     /// The appends of the next batch.
@@ -154,6 +161,8 @@ impl Sequencer {
             heads: watch::Sender::new(tip.head),
             tip,
             max_appends: options.batch.max(1),
+            max_pause: options.max_commit_pause,
+            pause: Duration::ZERO,
             next: None,
             appends: Vec::new(),
             callers: Vec::new(),
@@ -174,8 +183,9 @@ impl Sequencer {
         self.next.is_some()
     }
 
-    /// Like [`Self::wait`], for a thread without a runtime.
+    /// Like [`Self::wait`], for a thread without a runtime. First pauses if the last batch had several appends.
     pub(crate) fn wait_blocking(&mut self) -> bool {
+        std::thread::sleep(std::mem::take(&mut self.pause));
         self.next = self.next.take().or_else(|| self.requests.blocking_recv());
         self.next.is_some()
     }
@@ -227,6 +237,9 @@ impl Sequencer {
         if !batch.is_empty() {
             self.report.commits.fetch_add(1, Ordering::Relaxed);
         }
+        let further_appends =
+            u32::try_from(self.callers.len().saturating_sub(1)).unwrap_or(u32::MAX);
+        self.pause = PAUSE_PER_APPEND.saturating_mul(further_appends).min(self.max_pause);
         self.tip = batch.tip;
         if self.tip.head != batch.before {
             self.heads.send_replace(self.tip.head);

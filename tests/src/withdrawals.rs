@@ -1,5 +1,5 @@
 //! Makes many withdrawals over REST on real processes, for measurements. Each has a request and two
-//! approvals with signatures of their own. Panics at the first error.
+//! approvals, which are signed alone or together with others. Panics at the first error.
 
 #![allow(
     clippy::expect_used,
@@ -16,10 +16,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use futures::StreamExt as _;
+use futures::{Stream, StreamExt as _};
 use serde_json::{Value, json};
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Asset, FundsModel, Network};
+use tokio::sync::mpsc;
 use uuid::Uuid;
 
 use crate::approving::ApprovingPrograms;
@@ -30,6 +31,11 @@ use crate::regtest::{COIN, Emulator, LightningNetwork};
 
 /// In satoshis: the amount and the fee cap of each Lightning payment. The channels have enough for 30,000.
 const OVER_LIGHTNING: u128 = 1_000;
+
+/// The longest time for which a proposal waits for others, so that one signature covers them.
+const GATHER_TIMEOUT: Duration = Duration::from_millis(40);
+/// The most lists that are being approved at the same time.
+const MAX_PARALLEL_LISTS: usize = 8;
 
 /// A person's API token and decrypted approval key.
 pub(crate) struct Speaker {
@@ -133,8 +139,54 @@ impl Withdrawals {
     /// Makes `count` withdrawals with this number of clients. Returns when the last one is
     /// approved.
     pub async fn make(&self, count: usize, clients: usize) {
-        let work = futures::stream::iter(0..count);
-        work.for_each_concurrent(clients, |_| self.ask_and_approve()).await;
+        self.make_paced(count, clients, None).await;
+    }
+
+    /// As [`Self::make`]. `per_second` limits how many are requested per second.
+    pub async fn make_paced(&self, count: usize, clients: usize, per_second: Option<u32>) {
+        turns(count, per_second).for_each_concurrent(clients, |()| self.ask_and_approve()).await;
+    }
+
+    /// As [`Self::make_paced`], but each approver signs once for up to `together` proposals. Clients go on with their
+    /// next request, unless the approvers are behind.
+    pub async fn make_together(
+        &self,
+        count: usize,
+        clients: usize,
+        per_second: Option<u32>,
+        together: usize,
+    ) {
+        let (sender, receiver) = mpsc::channel(together);
+        let requesting = async move {
+            let sender = &sender;
+            let request =
+                |()| async move { sender.send(self.ask().await).await.expect("approvers") };
+            turns(count, per_second).for_each_concurrent(clients, request).await;
+        };
+        let lists = futures::stream::unfold(receiver, |mut receiver| async move {
+            let list = next_list(&mut receiver, together).await?;
+            Some((list, receiver))
+        });
+        let approving = lists.for_each_concurrent(MAX_PARALLEL_LISTS, |list| async move {
+            let approvals =
+                self.approvers.iter().map(|approver| self.approve_list(&list, approver));
+            futures::future::join_all(approvals).await;
+        });
+        futures::future::join(requesting, approving).await;
+    }
+
+    async fn approve_list(&self, proposals: &[String], approver: &Speaker) {
+        let path = "/approvals/together";
+        let url = format!("{}/api/v1{path}?proposals={}", self.url, proposals.join(","));
+        let shown = self.send(self.http.get(url), approver).await;
+        let key = approver.key.as_ref().expect("an approver");
+        let body = json!({
+            "proposals": proposals,
+            "key": key.public_key().to_string(),
+            "signature": key.sign(&text(&shown, "statement")).to_string(),
+        });
+        let response = self.post(path, &body, approver).await;
+        assert_eq!(response["left_out"], json!([]), "every approval must count");
     }
 
     /// Orders and requests `count` withdrawals with this number of clients, so that the programs approve them.
@@ -183,16 +235,9 @@ impl Withdrawals {
     ) -> Vec<Duration> {
         let proposals = futures::stream::iter(0..count).map(|_| self.ask()).buffer_unordered(32);
         let proposals: Vec<String> = proposals.collect().await;
-        let started = tokio::time::Instant::now();
-        let answers = futures::stream::iter(proposals.into_iter().zip(0_u32..));
-        let answer = |(proposal, number): (String, u32)| async move {
-            if let Some(rate) = per_second {
-                let turn = Duration::from_secs(1) * number / rate.max(1);
-                tokio::time::sleep_until(started + turn).await;
-            }
-            self.approve(&proposal, &self.approvers[0]).await
-        };
-        answers.map(answer).buffer_unordered(clients).collect().await
+        let answers = turns(count, per_second).zip(futures::stream::iter(&proposals));
+        let answers = answers.map(|((), proposal)| self.approve(proposal, &self.approvers[0]));
+        answers.buffer_unordered(clients).collect().await
     }
 
     /// Returns the proposal's id.
@@ -231,6 +276,28 @@ impl Withdrawals {
     }
 }
 
+/// Returns a stream of `count` turns, with at most `per_second` in a second.
+fn turns(count: usize, per_second: Option<u32>) -> impl Stream<Item = ()> {
+    let started = tokio::time::Instant::now();
+    futures::stream::iter((0_u32..).take(count)).then(move |number| async move {
+        if let Some(rate) = per_second {
+            tokio::time::sleep_until(started + Duration::from_secs(1) * number / rate.max(1)).await;
+        }
+    })
+}
+
+/// Waits for a proposal, and then briefly for more. `None` after the last one.
+async fn next_list(proposals: &mut mpsc::Receiver<String>, max: usize) -> Option<Vec<String>> {
+    let mut list = vec![proposals.recv().await?];
+    let deadline = tokio::time::Instant::now() + GATHER_TIMEOUT;
+    while list.len() < max
+        && let Ok(Some(proposal)) = tokio::time::timeout_at(deadline, proposals.recv()).await
+    {
+        list.push(proposal);
+    }
+    Some(list)
+}
+
 /// Three API tokens send all requests here, which the usual limit for one token wouldn't allow.
 pub fn raise_limit(strongroom: &mut Deployment, requests_per_second: u32) {
     let path = strongroom.server.folder.join("strongroom.toml");
@@ -256,6 +323,8 @@ pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count
         let outputs: serde_json::Map<String, Value> =
             some.iter().map(|address| (address.clone(), json!(whole))).collect();
         node.must("sendmany", json!(["", outputs]));
+        // The node accepts only a few such transactions that spend each other's change. A block also matures more coins.
+        node.mine(1);
     }
     strongroom.networks.mine(custody.network, FINAL);
 }
@@ -263,31 +332,42 @@ pub(crate) fn coins(strongroom: &Deployment, custody: &Custody, each: u64, count
 /// Waits until `count` transfers are signed. Returns for each the times of its authorisation and
 /// its signature in the log, in microseconds.
 pub fn signings(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
-    times(strongroom, count, ["transfer.attempt-authorised", "transfer.attempt-signed"])
+    times(strongroom, count, "transfer.attempt-authorised", &["transfer.attempt-signed"])
+}
+
+/// Waits until `count` withdrawals are broadcast. Returns for each the times of its request and its broadcast in the
+/// log, in microseconds.
+pub fn broadcasts(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
+    // A fast chain can confirm a transaction before the server has recorded its broadcast.
+    let ends = ["transfer.attempt-broadcast", "transfer.confirmed"];
+    times(strongroom, count, "transfer.requested", &ends)
 }
 
 /// Waits until `count` withdrawals are confirmed. Returns for each the times of its request and its confirmation in
 /// the log, in microseconds.
 pub fn confirmations(strongroom: &Deployment, count: usize) -> Vec<(u64, u64)> {
-    times(strongroom, count, ["transfer.requested", "transfer.confirmed"])
+    times(strongroom, count, "transfer.requested", &["transfer.confirmed"])
 }
 
-/// Waits until the log has the second event of `count` transfers. Returns the times of both events.
-fn times(strongroom: &Deployment, count: usize, [first, second]: [&str; 2]) -> Vec<(u64, u64)> {
+/// Waits until the log has one of the `ends` of `count` transfers. Returns the times of `first` and of that event.
+fn times(strongroom: &Deployment, count: usize, first: &str, ends: &[&str]) -> Vec<(u64, u64)> {
     let mut log = LogReader::open(&strongroom.log_file());
     let mut begun = BTreeMap::new();
     let mut ended = BTreeMap::new();
+    let mut batches = std::collections::BTreeSet::new();
     let started = Instant::now();
     while ended.len() < count {
         log.read_new(|time, event| {
             if event.kind == first {
                 begun.entry(event.stream).or_insert(time);
-            } else if event.kind == second {
-                ended.insert(event.stream, time);
+            } else if event.kind == "transfer.batch-formed" {
+                batches.insert(event.stream);
+            } else if ends.contains(&event.kind.as_str()) && !batches.contains(&event.stream) {
+                ended.entry(event.stream).or_insert(time);
             }
         });
         let so_far = ended.len();
-        assert!(started.elapsed() < TIMEOUT * 5, "{so_far} of {count} came to {second}");
+        assert!(started.elapsed() < TIMEOUT * 5, "{so_far} of {count} came to {ends:?}");
         std::thread::sleep(Duration::from_millis(10));
     }
     ended.into_iter().map(|(transfer, time)| (begun[&transfer], time)).collect()

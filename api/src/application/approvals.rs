@@ -204,6 +204,18 @@ struct RelayPasskey {
     origin: String,
 }
 
+/// Returns the signature of a request, which has one of two forms.
+pub(super) fn either_evidence(
+    signature: Option<Bytes>,
+    evidence: Option<Evidence>,
+) -> Result<Evidence, Failure> {
+    match (signature, evidence) {
+        (Some(signature), None) => Ok(Evidence::Signature { signature }),
+        (None, Some(evidence)) => Ok(evidence),
+        _ => Err(Failure::Malformed("send either `signature` or `evidence`".to_owned())),
+    }
+}
+
 /// Refuses what the compliance server may not pass on. If it is stolen, it can make an officer's passkey sign any text.
 /// So such a signature must not approve a payment, a policy or a change of people.
 fn check_relayed(
@@ -277,13 +289,7 @@ impl Application {
         let proposal: ProposalId = call.id()?;
         let Call { caller, request, once, .. } = call;
         let AnswerApproval { answer, key, signature, evidence } = request;
-        let evidence = match (signature, evidence) {
-            (Some(signature), None) => Evidence::Signature { signature },
-            (None, Some(evidence)) => evidence,
-            _ => {
-                return Err(Failure::Malformed("send either `signature` or `evidence`".to_owned()));
-            }
-        };
+        let evidence = either_evidence(signature, evidence)?;
         self.refuse_foreign_passkey(&caller, &key)?;
         let signed = SignedAnswer { answer, approver: caller.person, key, evidence };
         self.record_answer(&caller, once, proposal, signed).await
@@ -291,7 +297,11 @@ impl Application {
 
     /// A stolen compliance server can make a passkey of its own pages sign any text. So such a key counts only through
     /// [`Self::relay_answer`], which limits what it can answer.
-    fn refuse_foreign_passkey(&self, caller: &Caller, key: &Bytes) -> Result<(), Refusal> {
+    pub(super) fn refuse_foreign_passkey(
+        &self,
+        caller: &Caller,
+        key: &Bytes,
+    ) -> Result<(), Refusal> {
         let keys = self.approval_keys(caller);
         match keys.iter().find(|approval_key| approval_key.public() == key) {
             Some(ApprovalKey::WebAuthn { origin, .. }) if *origin != self.0.parts.origin => {

@@ -19,6 +19,7 @@ mod reads;
 mod reserves;
 mod search;
 mod statements;
+mod together;
 mod transfers;
 mod usage;
 pub mod views;
@@ -68,6 +69,7 @@ use crate::{
 pub static OPERATIONS: LazyLock<Vec<Operation>> = LazyLock::new(|| {
     [
         approvals::operations(),
+        together::operations(),
         compliance::operations(),
         contacts::operations(),
         cosigners::operations(),

@@ -8,9 +8,10 @@ use strongroom_domain::{AccountId, ClientId, TransferId};
 use strongroom_projections::{
     ENTRIES, Filter, Kind, PAGE_LIMIT, Page, QueryError, Report, Row, TRANSFERS, View,
 };
+use tokio::time::Instant;
 
 use super::{
-    Application, Caller, Failure, Operation,
+    Application, CONSISTENT_WITHIN, Caller, Failure, Operation,
     details::{Detail, added_to, key_column},
     operation::get,
     views,
@@ -86,7 +87,7 @@ impl Application {
         rows.into_iter().next().ok_or_else(missing)
     }
 
-    /// Reads one row by its key.
+    /// Reads one row by its key. Approvers do this for each withdrawal, so it doesn't make the reports commit.
     pub async fn row(
         &self,
         caller: &Caller,
@@ -94,9 +95,14 @@ impl Application {
         id: impl std::fmt::Display,
     ) -> Result<Row, Failure> {
         let id = id.to_string();
-        let filter = Filter::equals(key_column(report), &id);
-        let (rows, _) = self.rows(caller, report, filter, Page::oldest(1)).await?;
-        rows.into_iter().next().ok_or(Failure::NotFound { what: report.row, id })
+        let filter = Filter::equals(key_column(report), &id).of_clients(caller.clients.clone());
+        let reports = &self.0.parts.projections;
+        let head = self.bus().log().head().position.get();
+        reports.wait_until_applied(head, Instant::now() + CONSISTENT_WITHIN).await?;
+        let row = self.stop_if_corrupt(reports.find_applied(report, &filter).await)?;
+        let mut row = row.ok_or(Failure::NotFound { what: report.row, id })?;
+        self.stop_if_corrupt(self.add_fields(report, &mut row))?;
+        Ok(row)
     }
 
     /// Reads one row by its key, with the rows and fields that `details` lists.

@@ -663,6 +663,39 @@ views! {
         /// The text to sign, byte by byte. Empty if nobody can answer any more.
         statement: Option<String>,
     }
+    /// The text that approves several proposals with one signature.
+    StatementTogether {
+        /// The person who would sign the text.
+        approver: String,
+        /// The proposals that the text lists, in its order.
+        proposals: Vec<String>,
+        /// The text to sign, byte by byte. Empty if it would list no proposal.
+        statement: Option<String>,
+        /// The proposals that were asked for, and that the text doesn't list.
+        left_out: Vec<LeftOutProposal>,
+    }
+    /// What became of each proposal that was approved together with others.
+    ApprovedTogether {
+        /// The person who approved.
+        approver: String,
+        /// The proposals whose approval was recorded.
+        approved: Vec<String>,
+        /// Those of `approved` that enough people have approved now.
+        quorums_reached: Vec<String>,
+        /// The proposals whose approval was not recorded.
+        left_out: Vec<LeftOutProposal>,
+        /// The position of the log entry that records this. Empty if all proposals were left out.
+        position: Option<u64>,
+    }
+    /// A proposal that the caller can't approve together with the others.
+    LeftOutProposal {
+        /// The proposal's id.
+        proposal: String,
+        /// The rule that refuses the approval.
+        rule: String,
+        /// What is wrong, for people to read.
+        reason: String,
+    }
     /// Everybody who may do something here.
     People {
         /// All people.

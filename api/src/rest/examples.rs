@@ -20,6 +20,13 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("AccountStatement.opening", "0"),
     ("AccountStatement.to", "2026-01-31"),
     ("AnswerApproval.key", PUBLIC_KEY),
+    ("ApproveTogether.key", PUBLIC_KEY),
+    ("ApproveTogether.proposals", PROPOSAL_IDS),
+    ("ApprovedTogether.approved", PROPOSAL_IDS),
+    ("ApprovedTogether.quorums_reached", PROPOSAL_IDS),
+    ("LeftOutProposal.reason", "the proposal is cancelled"),
+    ("LeftOutProposal.rule", "proposal-not-open"),
+    ("StatementTogether.proposals", PROPOSAL_IDS),
     ("RelayAnswer.key", PUBLIC_KEY),
     ("RelayPasskey.key", PUBLIC_KEY),
     ("Alarm.subject", "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"),
@@ -157,6 +164,7 @@ static EXAMPLES: &[(&str, &str)] = &[
 ];
 
 const PUBLIC_KEY: &str = "d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a";
+const PROPOSAL_IDS: &str = r#"["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]"#;
 const NODE: &str = "0279be667ef9dcbbac55a06295ce870b07029bfcdb2dce28d959f2815b16f81798";
 const TRANSACTION: &str = "6f1c0f5d0f7f6a5b8c9d2e3f4a5b6c7d8e9f0a1b2c3d4e5f60718293a4b5c6d7";
 const BACKUP: &str = "{\"signer\":\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\",\"epoch\":1,\

@@ -15,7 +15,7 @@ use strongroom_domain::{
     Intent, ProposalId, Recorded, RecordedEvent, Stream, Timestamp, TransferId,
     proposal::{Abandon, ProposedTransfer, RaiseFeeCap, Subject},
 };
-use strongroom_projections::{Filter, PROPOSALS, Projections};
+use strongroom_projections::{Filter, PROPOSALS, Projections, QueryError};
 use strongroom_store::{PAGE_LIMIT, Position};
 use tokio::time::Instant;
 
@@ -104,20 +104,18 @@ impl OutboxWriter {
         });
         let proposals: BTreeMap<_, _> = proposals.collect();
         let Some(last) = proposals.values().max().copied() else { return Ok(BTreeMap::new()) };
-        let caught_up = self.reports.wait_for(last, Instant::now() + CATCH_UP).await;
+        let caught_up = self.reports.wait_until_applied(last, Instant::now() + CATCH_UP).await;
         caught_up.map_err(|behind| StepError::Unavailable(behind.to_string()))?;
-        let transfers = self.reports.read(move |view| {
-            let mut transfers = BTreeMap::new();
-            for proposal in proposals.into_keys() {
-                let row = view.find(&PROPOSALS, &Filter::equals("proposal", proposal))?;
-                let subject = row.map(|row| row.read::<Subject>("subject")).transpose()?;
-                if let Some(transfer) = subject.as_ref().and_then(proposed_transfer) {
-                    transfers.insert(proposal, transfer);
-                }
-            }
-            Ok(transfers)
-        });
-        transfers.await.map_err(|error| StepError::Unavailable(error.to_string()))
+        let unreadable = |error: QueryError| StepError::Unavailable(error.to_string());
+        let mut transfers = BTreeMap::new();
+        for proposal in proposals.into_keys() {
+            let filter = Filter::equals("proposal", proposal);
+            let row = self.reports.find_applied(&PROPOSALS, &filter).await.map_err(unreadable)?;
+            let Some(row) = row else { continue };
+            let subject: Subject = row.read("subject").map_err(unreadable)?;
+            transfers.extend(proposed_transfer(&subject).map(|transfer| (proposal, transfer)));
+        }
+        Ok(transfers)
     }
 }
 
@@ -153,9 +151,11 @@ impl Job for OutboxWriter {
         };
         self.store_delivered(name, progress).await?;
         let from = Position::new(progress.cursor.saturating_add(1)).unwrap_or(Position::FIRST);
+        let log_end = self.bus.log().head().position.get();
         let page = self.bus.log().read_from(from, PAGE_LIMIT).await?;
+        let idle = Next::Wait(Wait::new("new entries").until(progress.next));
         let Some(last) = page.last().map(|record| record.entry.position.get()) else {
-            return Ok(Next::Wait(Wait::new("new entries").until(progress.next)));
+            return Ok(idle);
         };
         let log = self.bus.read(|state| state.charter.in_force().map(|charter| charter.log.0))?;
         let entries = page.iter().map(recorded).collect::<Result<Vec<_>, _>>();
@@ -179,7 +179,8 @@ impl Job for OutboxWriter {
         for lane in lanes {
             self.webhooks.wake(Queue { webhook: name.clone(), lane });
         }
-        Ok(Next::Continue)
+        // A job that waits is woken ten times a second at most, so the entries of a busy log share an fsync.
+        Ok(if last < log_end { Next::Continue } else { idle })
     }
 }
 

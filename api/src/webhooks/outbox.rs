@@ -245,12 +245,18 @@ impl Outbox {
         statement.query_and_then([&queue.webhook, &queue.lane], message)?.next().transpose()
     }
 
+    /// Doesn't wait for the disk. If a power failure undoes this, the message is sent again with the same id.
     pub(super) fn delivered(&self, place: u64, last: &str) -> Result<(), OutboxError> {
-        self.db().execute(
+        let db = self.db();
+        let mut statement = db.prepare_cached(
             "UPDATE messages SET delivery = 'delivered', attempts = attempts + 1, last = ?2
              WHERE place = ?1",
-            params![sql_integer(place), last],
         )?;
+        db.pragma_update(None, "synchronous", "NORMAL")?;
+        let updated = statement.execute(params![sql_integer(place), last]);
+        // Also after an error, because all other writes must be durable.
+        db.pragma_update(None, "synchronous", "FULL")?;
+        updated?;
         Ok(())
     }
 

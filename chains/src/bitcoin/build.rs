@@ -13,6 +13,7 @@ use bitcoin::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Intent, Network, Refusal,
+    transfer::BatchPayout,
     wallet::{Coin, OutPoint},
 };
 
@@ -61,6 +62,23 @@ pub fn build<K: Into<Lock>>(
 ) -> Result<UnsignedTx, BuildError> {
     let change = || Ok(lock(&key_of, change)?.destination(chain)?.script());
     build_with(chain, &plan.inputs, payment_outputs(chain, intent, plan, change)?, &key_of)
+}
+
+/// Like [`build`], with an output for each member of a batch.
+pub fn build_batch<K: Into<Lock>>(
+    chain: &'static Chain,
+    payouts: &[BatchPayout],
+    plan: &Plan,
+    change: AddressPath,
+    key_of: impl Fn(AddressPath) -> Option<K>,
+) -> Result<UnsignedTx, BuildError> {
+    let pay = |payout: &BatchPayout| {
+        output(payout.amount, Destination::parse(chain, payout.destination.as_str())?.script())
+    };
+    let give_back = |amount| output(amount, lock(&key_of, change)?.destination(chain)?.script());
+    let outputs = payouts.iter().map(pay).chain(plan.change.map(give_back));
+    let unsigned = build_with(chain, &plan.inputs, outputs.collect::<Result<_, _>>()?, &key_of)?;
+    if unsigned.fee()? == plan.fee { Ok(unsigned) } else { Err(BuildError::Unbalanced) }
 }
 
 /// The outputs of a payment. `change` returns the script of the wallet's change address.

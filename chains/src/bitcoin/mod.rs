@@ -26,7 +26,7 @@ mod spent;
 pub(crate) mod tests;
 
 pub use address::{Destination, address_of_script};
-pub use build::{BuildError, build};
+pub use build::{BuildError, build, build_batch};
 pub use fee::{KEY_PATH_INPUT, WeightUnits, dust_limit, fee, weight, weight_with};
 pub use lock::Lock;
 pub use network::{Chain, SatPerKvb};

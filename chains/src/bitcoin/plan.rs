@@ -5,7 +5,8 @@
 
 use super::{
     Bid, BidError, Bitcoin, Chain, Destination, KEY_PATH_INPUT, Lock, Ownership, Plan, Request,
-    SatPerKvb, SelectionError, UnsignedTx, WeightUnits, build, cancel, cash, child, fee,
+    SatPerKvb, SelectionError, UnsignedTx, WeightUnits, build, build_batch, cancel, cash, child,
+    fee,
     multisig::{self, Shape},
     replace, select, weight_with,
 };
@@ -85,7 +86,12 @@ impl Planner for Bitcoin {
             PlanError::impossible("a key of this kind can't have a wallet on this network")
         })?;
         let selected = select_utxos(payer, request, input_weight, quote)?;
-        let unsigned = build(chain, &request.intent, &selected, CHANGE, key_of(chain, &payer.key));
+        let key_of = key_of(chain, &payer.key);
+        let unsigned = if request.is_batch() {
+            build_batch(chain, request.payouts(), &selected, CHANGE, key_of)
+        } else {
+            build(chain, &request.intent, &selected, CHANGE, key_of)
+        };
         let unsigned = unsigned.map_err(PlanError::impossible)?.to_bytes();
         Ok((Planned { unsigned, fee: selected.fee }, spends(selected)))
     }
@@ -152,14 +158,17 @@ pub(super) fn select_utxos(
 ) -> Result<Plan, PlanError> {
     let intent = &request.intent;
     let chain = Chain::of(intent.network())?;
-    let destination = Destination::parse(chain, intent.destination.as_str());
-    let destination = destination.map_err(PlanError::impossible)?;
+    let payees = request.payouts().iter().map(|payout| &payout.destination);
+    let payees = payees.chain((!request.is_batch()).then_some(&intent.destination));
+    let destinations: Result<Vec<_>, _> =
+        payees.map(|payee| Destination::parse(chain, payee.as_str())).collect();
+    let destinations = destinations.map_err(PlanError::impossible)?;
     let min_rate = SatPerKvb(quote.floor_per_kvb).max(chain.relay_rate);
     let utxos = Utxos::of(payer, request)?;
     let keep = utxos.needed_coins()?;
     let selection = |rate| Request {
         chain,
-        destination,
+        destinations: destinations.clone(),
         amount: intent.amount,
         includes_fee: intent.includes_fee,
         fee_cap: intent.fee_cap,

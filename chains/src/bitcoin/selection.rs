@@ -14,7 +14,9 @@ use strongroom_domain::{
 #[derive(Clone, Debug)]
 pub struct Request<'a> {
     pub chain: &'static Chain,
-    pub destination: Destination,
+    /// Only a batch has more than one.
+    pub destinations: Vec<Destination>,
+    /// The sum for all destinations.
     pub amount: Amount,
     /// Whether the fee is taken out of `amount`. Otherwise it is added.
     pub includes_fee: bool,
@@ -114,11 +116,10 @@ fn candidates<'a>(request: &Request<'a>) -> Vec<&'a Coin> {
 struct Goal<'a> {
     request: &'a Request<'a>,
     amount: u64,
-    /// The dust limit of the payment.
+    /// The dust limit of the payment. Whoever forms a batch checks each of its payments.
     least_payment: u64,
-
-    /// The script lengths of the payment and the change.
-    scripts: [usize; 2],
+    /// The script lengths of the change, and then of the payments.
+    scripts: Vec<usize>,
     least_change: u64,
 }
 
@@ -129,8 +130,8 @@ impl<'a> Goal<'a> {
             return Err(SelectionError::RateTooLow { rate: request.rate.0, least: least_rate.0 });
         }
         let amount = units(request.chain, request.amount)?;
-        let script = request.destination.script();
-        let least_payment = dust_limit(request.chain, &script).ok_or(SelectionError::OutOfRange)?;
+        let scripts: Vec<_> = request.destinations.iter().map(Destination::script).collect();
+        let least_payment = scripts.first().and_then(|script| dust_limit(request.chain, script));
         // Only the length of the script and its type matter here.
         let change = if request.chain.cash {
             Destination::P2pkh([0; 20]).script()
@@ -140,8 +141,8 @@ impl<'a> Goal<'a> {
         let goal = Self {
             request,
             amount,
-            least_payment,
-            scripts: [script.len(), change.len()],
+            least_payment: least_payment.ok_or(SelectionError::OutOfRange)?,
+            scripts: [&change].into_iter().chain(&scripts).map(|script| script.len()).collect(),
             least_change: dust_limit(request.chain, &change).ok_or(SelectionError::OutOfRange)?,
         };
         goal.check_dust(0)?;
@@ -160,7 +161,7 @@ impl<'a> Goal<'a> {
 
     /// The minimum fee for this number of inputs, with or without change.
     fn least_fee(&self, inputs: usize, change: bool) -> Result<u64, SelectionError> {
-        let scripts = if change { self.scripts.as_slice() } else { &self.scripts[..1] };
+        let scripts = self.scripts.get(usize::from(!change)..).unwrap_or_default();
         let weight =
             weight_with(self.request.input, inputs, scripts).ok_or(SelectionError::OutOfRange)?;
         if weight > MAX_STANDARD || inputs > self.request.most_inputs {

@@ -15,9 +15,9 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
-    Amount, Intent, Network, Spends, Tokens,
+    Amount, Network, Spends, Tokens,
     key::{ActiveKey, Protocol},
-    transfer::TransferRequest,
+    transfer::{BatchPayout, TransferRequest},
     wallet::{Coin, Tier},
 };
 
@@ -67,14 +67,14 @@ impl Planner for Cardano {
         let cap = lovelace(intent.fee_cap);
         if request.is_automatic() {
             // An internal move also moves the tokens of its UTXOs.
-            let pays = builder.pays(intent, &utxos.free)?;
+            let pays = builder.pays(request, &utxos.free)?;
             return match builder.build(&utxos.free, Some(&pays), cap, cap) {
                 // It can't choose other UTXOs, so waiting doesn't help.
                 Err(PlanError::NotYet(reason)) => Err(PlanError::Impossible(reason)),
                 built => built,
             };
         }
-        let pays = builder.pays(intent, &[])?;
+        let pays = builder.pays(request, &[])?;
         let mut chosen = utxos.needed_coins()?;
         let mut others: Vec<&Coin> =
             utxos.free.iter().filter(|coin| !chosen.contains(coin)).collect();
@@ -116,7 +116,7 @@ impl Planner for Cardano {
         let builder = Builder::new(context.key, context.tokens, intent.network(), tier, quote)?;
         let coins = stuck.reserved(context)?;
         let moved_coins = if request.is_automatic() { coins.as_slice() } else { &[] };
-        let pays = if stuck.cancels()? { None } else { Some(builder.pays(intent, moved_coins)?) };
+        let pays = if stuck.cancels()? { None } else { Some(builder.pays(request, moved_coins)?) };
         Ok(builder.build(&coins, pays.as_ref(), cap, cap)?.0)
     }
 
@@ -158,9 +158,10 @@ fn too_large() -> PlanError {
     PlanError::TooLarge("it needs more UTXOs than one transaction can spend".to_owned())
 }
 
-/// What the destination gets.
+/// What the destinations get.
 struct Pays {
-    output: Output,
+    /// Only a batch has more than one.
+    outputs: Vec<Output>,
     /// Whether the fee comes out of it.
     includes_fee: bool,
     /// The coins that a payment of tokens needs besides. They count as a part of its fee.
@@ -194,15 +195,25 @@ impl<'a> Builder<'a> {
         Ok(Self { network, tier, protocol, key, tokens, quote, change })
     }
 
-    /// What an intent pays. The tokens in `moved_coins` go to the same place.
-    fn pays(&self, intent: &Intent, moved_coins: &[Coin]) -> Result<Pays, PlanError> {
+    /// What a transfer pays. The tokens in `moved_coins` go to the same place.
+    fn pays(&self, request: &TransferRequest, moved_coins: &[Coin]) -> Result<Pays, PlanError> {
+        if request.is_batch() {
+            let output = |payout: &BatchPayout| {
+                let to = address::parse(self.network, payout.destination.as_str()).map_err(bad)?;
+                let coins = u64::try_from(payout.amount.units()).map_err(|_| too_much())?;
+                Ok::<_, TransactionError>(Output { to, coins, tokens: Bundle::new() })
+            };
+            let outputs = request.payouts().iter().map(output).collect::<Result<_, _>>()?;
+            return Ok(Pays { outputs, includes_fee: false, coins_with_token: 0 });
+        }
+        let intent = &request.intent;
         let to = address::parse(self.network, intent.destination.as_str()).map_err(bad)?;
         let amount = u64::try_from(intent.amount.units()).map_err(|_| too_much())?;
         let includes_fee = intent.includes_fee;
         if intent.asset.is_native() {
             let (_, tokens) = self.sums(moved_coins)?;
             let output = Output { to, coins: amount, tokens };
-            return Ok(Pays { output, includes_fee, coins_with_token: 0 });
+            return Ok(Pays { outputs: vec![output], includes_fee, coins_with_token: 0 });
         }
         let unit = unit_of(self.tokens, intent.asset)?;
         // A placeholder that takes as many bytes as the real amount of coins.
@@ -210,7 +221,7 @@ impl<'a> Builder<'a> {
         let output = Output { to, coins, tokens: [(unit, amount)].into() };
         let coins_with_token = min_coins(&output, self.quote.per_output_byte)?;
         let output = Output { coins: coins_with_token, ..output };
-        Ok(Pays { output, includes_fee, coins_with_token })
+        Ok(Pays { outputs: vec![output], includes_fee, coins_with_token })
     }
 
     /// What UTXOs have together.
@@ -241,13 +252,12 @@ impl<'a> Builder<'a> {
         cap: u64,
         max_lost_change: u64,
     ) -> Result<(Planned, Spends), PlanError> {
-        let (left, tokens) = self.sums(coins)?;
-        let (left, tokens) = match pays {
-            None => (left, tokens),
-            Some(Pays { output, .. }) => subtract_payment(left, tokens, output)?,
-        };
+        let paid = pays.map(|pays| pays.outputs.clone()).unwrap_or_default();
+        let (left, tokens) =
+            paid.iter().try_fold(self.sums(coins)?, |(left, tokens), output| {
+                subtract_payment(left, tokens, output)
+            })?;
         let change = Output { to: self.change.clone(), coins: left, tokens };
-        let paid: Vec<Output> = pays.iter().map(|pays| pays.output.clone()).collect();
         let draft = self.draft(coins, paid)?;
         let coins_with_token = pays.map_or(0, |pays| pays.coins_with_token);
         let transaction = match pays {

@@ -34,6 +34,11 @@ fn slot(chain: &Chain) -> u64 {
     first + NOW.micros() / 1_000_000 - began
 }
 
+pub(crate) fn quote(network: Network) -> Quote {
+    let slot = slot(Chain::of(network).unwrap());
+    Quote { per_byte: PER_BYTE, per_transaction: PER_TRANSACTION, per_output_byte: 4_310, slot }
+}
+
 /// A payment, or a cancellation, that spends these UTXOs.
 pub(crate) fn unsigned(context: &Context<'_>, coins: &[Coin], pays: Option<&Intent>) -> Bytes {
     transaction(context, coins, pays).unsigned().unwrap().into()
@@ -272,13 +277,7 @@ fn planned(world: &World, coins: &[Coin]) -> Result<(Planned, Spends), PlanError
         tokens: world.tokens.clone(),
         spend_next: BTreeSet::new(),
     };
-    let slot = slot(Chain::of(Network::CARDANO).unwrap());
-    let quote = Quote {
-        per_byte: PER_BYTE,
-        per_transaction: PER_TRANSACTION,
-        per_output_byte: 4_310,
-        slot,
-    };
+    let quote = quote(Network::CARDANO);
     let estimate = crate::Estimate::Succeeds { gas: 0 };
     Cardano.plan(&payer, world.request(), &estimate, &crate::Quote::new(&quote))
 }

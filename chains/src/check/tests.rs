@@ -3,9 +3,12 @@
 //! A [`World`] is a wallet with one approved payment. `judge` records some bytes as the payment's first attempt, as a
 //! server would, and returns the answer of signers. They must refuse whatever isn't the approved payment.
 
-use super::{Checked, TransferContext, check, check_arrival, check_attempt, check_change};
+use super::{
+    Checked, TransferContext, check, check_arrival, check_attempt, check_change,
+    check_leaves_change,
+};
 use crate::{
-    Context, FAMILIES, PlanError, Quote, Stuck,
+    Context, Estimate, FAMILIES, Payer, PlanError, Quote, Stuck,
     bitcoin::{
         self, Bid, Destination, Lock, Request, SatPerKvb, cancel, child, replace, select,
         tests::{CHANGE, coin, intent, request, sats},
@@ -26,10 +29,13 @@ use strongroom_domain::{
     Network, Refusal, Rule, SignatureKind, Sums, Timestamp, Token, Tokens, TransferId,
     key::{ActiveKey, CeremonyPlan, Proof, Protocol},
     transfer::{
-        AttemptAuthorised, AttemptSigned, Attempts, Move, MoveRequested, ReturnAuthorised,
-        ReturnPurpose, Transfer, TransferEvent, TransferRequest,
+        AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout, Move, MoveRequested,
+        ReturnAuthorised, ReturnPurpose, Transfer, TransferEvent, TransferRequest,
     },
-    wallet::{Balance, Coin, Coins, DerivedAddress, Funds, Holding, OutPoint, Reservation, Tier},
+    wallet::{
+        Balance, Coin, Coins, DerivedAddress, Funds, Holding, OutPoint, Reservation, SingleUse,
+        Tier,
+    },
 };
 
 /// The generator of secp256k1: SEC 2, 2.4.1.
@@ -1062,12 +1068,72 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
 }
 
 impl World {
-    fn judge_uses(
-        &self,
-        unsigned: &bitcoin::UnsignedTx,
-    ) -> Vec<strongroom_domain::wallet::SingleUse> {
+    fn judge_uses(&self, unsigned: &bitcoin::UnsignedTx) -> Vec<SingleUse> {
         let family = family(self.holding.network).unwrap();
         let decoded = family.decode(&self.of(), &unsigned.to_bytes()).unwrap();
         decoded.takes.into_keys().collect()
     }
+}
+
+/// Plans a batch, and records it as if the batch's members were `approved`.
+fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> World {
+    let mut world = World::on(network);
+    let coins = [coin(1, 50_000_000)];
+    let free = serde_json::from_value(serde_json::json!(coins)).unwrap();
+    world.reserve(&coins, NONCE);
+    let formed = |amounts: &[u64]| {
+        let destination = stranger(network);
+        let payout = |units: &u64| {
+            let destination = destination.clone();
+            BatchPayout { transfer: id(), account: id(), destination, amount: sats(*units) }
+        };
+        let intent = Intent { amount: sats(amounts.iter().sum()), ..world.intent.clone() };
+        BatchFormed { intent, payouts: amounts.iter().map(payout).collect() }
+    };
+    let payer = Payer {
+        key: world.key.clone(),
+        tier: Tier::Hot,
+        funds: Funds::Coins(Coins { free, ..Coins::default() }),
+        total: Sums::new(),
+        tokens: Tokens::default(),
+        spend_next: [].into(),
+    };
+    let quote = if network.has_tokens() {
+        Quote::new(&cardano::tests::quote(network))
+    } else {
+        Quote::new(&bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 })
+    };
+    let estimate = Estimate::Succeeds { gas: 0 };
+    let planned = family(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &quote);
+    let approved = formed(approved);
+    world.transfer = Transfer::default();
+    world.record(approved);
+    world.record(world.attempt(planned.unwrap().0.unsigned));
+    world
+}
+
+#[test]
+fn a_batch_has_exactly_one_output_for_each_member() {
+    const APPROVED: [u64; 3] = [3_000_000, 2_000_000, 3_000_000];
+    for network in Network::ALL.into_iter().filter(|network| network.funds().has_utxos()) {
+        with_batch(network, &APPROVED, &APPROVED).check().unwrap();
+        for paid in [
+            &[3_000_000, 2_000_000][..],
+            &[6_000_000, 2_000_000],
+            &[3_000_001, 1_999_999, 3_000_000],
+            &[3_000_000, 2_000_000, 3_000_000, 2_000_000],
+        ] {
+            refused(with_batch(network, paid, &APPROVED).check(), Rule::SignerIntentMismatch);
+        }
+    }
+}
+
+#[test]
+fn the_cancellation_of_a_batch_must_have_change() {
+    let mut world = with_batch(Network::BITCOIN_REGTEST, &[60_000], &[60_000]);
+    let attempt = AttemptAuthorised { attempt: 2, ..world.attempts().current.clone() };
+    world.record(ReturnAuthorised { returns: ReturnPurpose::Cancellation, attempt });
+    let takes = [(SingleUse::Output(coin(1, 900).outpoint), sats(900))].into();
+    check_leaves_change(world.attempts(), &takes, sats(899)).unwrap();
+    check_leaves_change(world.attempts(), &takes, sats(900)).unwrap_err();
 }

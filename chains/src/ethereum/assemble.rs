@@ -11,7 +11,7 @@ use bitcoin::secp256k1::{
     Message, PublicKey,
     ecdsa::{RecoverableSignature, RecoveryId, Signature},
 };
-use strongroom_domain::Address;
+use strongroom_domain::{Address, Bytes};
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum AssembleError {
@@ -23,6 +23,8 @@ pub enum AssembleError {
     /// The signature is another key's, or for another message.
     #[error("the signature does not verify under the wallet's key")]
     BadSignature,
+    #[error("the bytes are not this transaction with signatures")]
+    NotThisTransaction,
 }
 
 /// A signed payment and its sender.
@@ -44,6 +46,23 @@ impl UnsignedTx {
         let signature = with_parity(key, &self.signing_hash(), signature)?;
         let raw = self.payment.encode_signed(&signature);
         Ok(SignedTx { id: hex::encode(keccak256(&raw)), raw: raw.into() })
+    }
+
+    /// Checks that `raw` is this transaction, signed by `key`. It has the parity bit, so only one key must be recovered.
+    pub(super) fn check_signed(
+        &self,
+        key: &[u8; 33],
+        raw: &Bytes,
+    ) -> Result<SignedTx, AssembleError> {
+        let decoded = Eip1559Fields::decode_signed(raw.as_slice());
+        let (_, signature) = decoded.map_err(|_| AssembleError::NotThisTransaction)?;
+        if signer_of(&self.signing_hash(), &signature) != Some(*key) {
+            return Err(AssembleError::BadSignature);
+        }
+        if self.payment.encode_signed(&signature) != raw.as_slice() {
+            return Err(AssembleError::NotThisTransaction);
+        }
+        Ok(SignedTx { id: hex::encode(keccak256(raw.as_slice())), raw: raw.clone() })
     }
 }
 

@@ -125,6 +125,15 @@ impl Family for Ethereum {
         unsigned.assemble(&sender.point()?, signature).map_err(bad)
     }
 
+    fn check_signed(
+        &self,
+        sender: Sender<'_>,
+        unsigned: &Bytes,
+        raw: &Bytes,
+    ) -> Result<SignedTx, TransactionError> {
+        parse_unsigned(sender, unsigned)?.check_signed(&sender.point()?, raw).map_err(bad)
+    }
+
     fn signatures(&self, raw: &Bytes) -> Option<Vec<[u8; 64]>> {
         let (_, signature) = Eip1559Fields::decode_signed(raw.as_slice()).ok()?;
         Some(vec![signature.r_and_s])

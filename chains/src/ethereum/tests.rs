@@ -51,14 +51,17 @@ fn example() -> UnsignedTx {
     build(dev(), &payment(Network::ETHEREUM_DEV, 10_u128.pow(18), u128::MAX), 5, gas).unwrap()
 }
 
-/// Takes the steps of `Family::check_signed`, for a bare key.
+/// Checks a signed transaction, and compares the result with assembling it again, as other families check theirs.
 fn check_signed(
     unsigned: &UnsignedTx,
     key: &[u8; 33],
     raw: &strongroom_domain::Bytes,
 ) -> Option<crate::SignedTx> {
-    let signatures = crate::Family::signatures(&super::Ethereum, raw)?;
-    unsigned.assemble(key, &signatures[0]).ok().filter(|signed| signed.raw == *raw)
+    let signatures = crate::Family::signatures(&super::Ethereum, raw);
+    let assembled = signatures.and_then(|signatures| unsigned.assemble(key, &signatures[0]).ok());
+    let checked = unsigned.check_signed(key, raw).ok();
+    assert_eq!(checked, assembled.filter(|signed| signed.raw == *raw));
+    checked
 }
 
 #[test]
@@ -286,6 +289,18 @@ fn only_the_wallets_low_s_signature_is_accepted() {
     assert_eq!(unsigned.assemble(&stranger, &signature), Err(AssembleError::BadSignature));
     assert_eq!(check_signed(&unsigned, &stranger, &signed.raw), None);
     assert_eq!(unsigned.assemble(&public_key(), &[0; 64]), Err(AssembleError::BadSignature));
+}
+
+#[test]
+fn a_signature_counts_only_with_its_fields_and_parity() {
+    let unsigned = example();
+    let signed = unsigned.assemble(&public_key(), &sign(&unsigned.signing_hash())).unwrap();
+    let (fields, signature) = super::Eip1559Fields::decode_signed(signed.raw.as_slice()).unwrap();
+    let flipped = super::SignatureWithParity { is_odd: !signature.is_odd, ..signature };
+    let other_fields = super::Eip1559Fields { nonce: fields.nonce + 1, ..fields.clone() };
+    for raw in [fields.encode_signed(&flipped), other_fields.encode_signed(&signature)] {
+        assert_eq!(check_signed(&unsigned, &public_key(), &raw.into()), None);
+    }
 }
 
 proptest! {

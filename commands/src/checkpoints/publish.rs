@@ -7,7 +7,7 @@
 //! prove to a signer that was away how old the entries are that it missed (see `history`).
 
 use super::{Shared, round};
-use crate::jobs::blocking;
+use crate::jobs::{blocking, gathering_time};
 use crate::worker::{Job, Next, StepError, Wait, Wakeup, after};
 use std::{
     fmt,
@@ -15,7 +15,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::charter::Role;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// The delay between two rounds while callers wait for newer cosignatures and the log has no new
 /// entries. Without such callers an idle log has no rounds, unless a witness is silent.
@@ -114,6 +114,10 @@ impl Publisher {
         let delay = every.saturating_sub(since_last);
         if !needs_new_entry && uncovered < settings.entries && !delay.is_zero() {
             return Ok(Next::Wait(Wait::new("the next round").until(after(bus.now(), delay))));
+        }
+        // A round takes about as much processor time as a whole withdrawal. So on a busy log, more callers share it.
+        if let Some(pause) = gathering_time(uncovered).checked_sub(since_last) {
+            sleep(pause).await;
         }
         let policy = match self.0.policy() {
             Ok(policy) => policy,

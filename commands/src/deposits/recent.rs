@@ -127,7 +127,9 @@ pub(super) fn confirmed_payments(
 ) -> BTreeMap<u64, Vec<(TransferId, String)>> {
     let mut payments: BTreeMap<u64, Vec<_>> = BTreeMap::new();
     for id in &state.open_transfers {
-        if let Some(Transfer::Confirmed(payment)) = state.transfers.get(id)
+        // The members of a batch are undone and settled together with it.
+        if let Some(transfer @ Transfer::Confirmed(payment)) = state.transfers.get(id)
+            && transfer.batch().is_none()
             && payment.attempts.request.intent.network() == network
         {
             let block = &payment.confirmed.block;

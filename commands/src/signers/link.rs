@@ -21,6 +21,8 @@ use tokio::{
 
 /// Frames that may wait for the socket. Further callers wait until there is room.
 const MAX_QUEUED_FRAMES: usize = 64;
+/// Waiting frames are sent together until they have so many bytes, which is about one record of TLS.
+const JOINED_BYTES: usize = 16 * 1024;
 
 /// The time limit for one answer.
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
@@ -215,9 +217,14 @@ async fn write<S: AsyncWrite>(
     mut stream: WriteHalf<S>,
     mut frames: mpsc::Receiver<Vec<u8>>,
 ) {
-    while let Some(frame) = frames.recv().await {
+    while let Some(mut bytes) = frames.recv().await {
+        while bytes.len() < JOINED_BYTES
+            && let Ok(frame) = frames.try_recv()
+        {
+            bytes.extend(frame);
+        }
         let sent = async {
-            stream.write_all(&frame).await?;
+            stream.write_all(&bytes).await?;
             if frames.is_empty() { stream.flush().await } else { Ok(()) }
         };
         let reason = match timeout(ANSWER_TIMEOUT, sent).await {

@@ -7,7 +7,11 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use strongroom_domain::{SignerId, State};
 use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, explain_handshake};
-use tokio::{net::TcpStream, sync::watch, time::timeout};
+use tokio::{
+    net::TcpStream,
+    sync::{Notify, watch},
+    time::{Instant, timeout, timeout_at},
+};
 use tokio_rustls::TlsConnector;
 
 /// The time limit for connecting and the TLS handshake.
@@ -65,6 +69,8 @@ pub(super) struct Peer {
     /// The reason why the signer seems to have another log, if it does.
     other_log: watch::Sender<Option<String>>,
     heard_program: Mutex<HeardProgram>,
+    /// Notified if a caller waits for entries that the signer lacks.
+    entries_needed: Notify,
 }
 
 impl Peer {
@@ -82,6 +88,7 @@ impl Peer {
             changed,
             other_log: watch::Sender::new(None),
             heard_program: Mutex::default(),
+            entries_needed: Notify::new(),
         }
     }
 
@@ -118,6 +125,12 @@ impl Peer {
         }
     }
 
+    /// Lets new entries gather until `end`, or until a caller needs them. Without an end, this never returns.
+    pub(super) async fn gather_entries(&self, end: Option<Instant>) {
+        let Some(end) = end else { return std::future::pending().await };
+        let _ = timeout_at(end, self.entries_needed.notified()).await;
+    }
+
     /// Returns the connection once the signer is far enough, or why it can't be asked.
     pub(super) async fn ready(&self, needed: Needed) -> Result<Arc<Link>, OrderError> {
         if let Some(link) = self.wait_until_ready(needed).await {
@@ -147,6 +160,11 @@ impl Peer {
             .wait_for(|connection| !matches!(connection, SignerConnection::Disconnected { .. }));
         // The guard that it returns locks the sender, so it is dropped at once.
         drop(timeout(RECONNECT_TIMEOUT, reconnected).await.ok()?.ok()?);
+        if let SignerConnection::Connected { acknowledged, .. } = *connection.borrow()
+            && acknowledged < needed.read
+        {
+            self.entries_needed.notify_one();
+        }
         let ready = connection.wait_for(|connection| match connection {
             SignerConnection::Connected { acknowledged, seen_checkpoint, .. } => {
                 *acknowledged >= needed.read && *seen_checkpoint >= needed.seen_checkpoint

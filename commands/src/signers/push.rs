@@ -1,5 +1,8 @@
 //! Keeps one signer connected, and sends it new entries and checkpoints. A signer with another log
 //! gets none.
+//!
+//! Each message costs a signature and its check, however many entries it has. So while the log is busy, entries gather
+//! for up to a tenth of a second, unless an order or a checkpoint needs them.
 
 use super::{
     copies::{HeadSigner, sign_head},
@@ -11,6 +14,7 @@ use super::{
 use crate::{
     Bus,
     checkpoints::{Board, CosignedCheckpoint, News},
+    jobs::gathering_time,
 };
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
@@ -159,6 +163,7 @@ impl Conversation<'_> {
         let next = head.position.next().unwrap_or(Position::LAST);
         let mut entries = bus.log().subscribe(next);
         let mut next_status = Instant::now() + KEEP_ALIVE_INTERVAL;
+        let mut gathering_end = None;
         loop {
             self.is_following |= head.position >= caught_up;
             self.set_connection(head);
@@ -169,7 +174,8 @@ impl Conversation<'_> {
             }
             self.send_checkpoints(head).await?;
             tokio::select! {
-                batch = entries.next_batch() => {
+                // Orders wait for the unsent checkpoints, and these wait for their entries.
+                batch = entries.next_batch(), if gathering_end.is_none() || !self.unsent.is_empty() => {
                     let batch = match batch {
                         // Meanwhile the signer stays connected.
                         Err(ReadError::Unavailable { .. }) => {
@@ -178,6 +184,9 @@ impl Conversation<'_> {
                         }
                         batch => batch?,
                     };
+                    // A signer that catches up gets the next page at once.
+                    let pause = gathering_time(batch.len().try_into().unwrap_or(u64::MAX));
+                    gathering_end = (*reached && !pause.is_zero()).then(|| Instant::now() + pause);
                     for part in split(&batch) {
                         head = push(peer, bus, link, head_signer, part).await?;
                         self.is_following = true;
@@ -185,6 +194,7 @@ impl Conversation<'_> {
                         self.send_checkpoints(head).await?;
                     }
                 }
+                () = peer.gather_entries(gathering_end) => gathering_end = None,
                 Ok(()) = self.news.changed(), if self.unsent.is_empty() => {}
                 reason = link.closed() => return Err(SessionEnd::Lost(reason)),
                 reason = peer.other_log() => return Err(SessionEnd::OtherLog(reason)),

@@ -5,7 +5,9 @@ use super::{Transfers, replace::leaves_gap, sign::Signing};
 use crate::worker::{Next, StepError, after};
 use futures::future::join_all;
 use strongroom_domain::{
-    Refusal, Rule, SignerId, TransferId, check_trusted,
+    Refusal, Rule, SignerId, TransferId,
+    audit::check_member,
+    check_request_frozen, check_trusted,
     protocol::{Order, Reply},
     statement,
     transfer::{Abstention, Attempts, ReturnPurpose},
@@ -41,13 +43,9 @@ impl Transfers {
         if !can_fail {
             return self.cancel(id, attempts, &reason).await;
         }
-        // Signers abstain only if witnesses have cosigned the log that they go by.
-        let position = self.bus.log().head().position.get();
-        self.checkpoints.wait_until_covered(position, 1).await?;
-        let asking = attempts.named.iter().map(|signer| self.abstention(id, *signer, position));
         let mut abstentions = Vec::new();
         let mut silent = Vec::new();
-        for answer in join_all(asking).await {
+        for answer in self.ask_to_abstain(id, attempts).await? {
             match answer {
                 Ok(abstention) => abstentions.push(abstention),
                 Err(Missing::ForGood) => return self.cancel(id, attempts, &reason).await,
@@ -74,6 +72,53 @@ impl Transfers {
              them, unless these signers abstain before: {}",
             silent.join(", ")
         )))
+    }
+
+    /// Ends an unsigned batch with a member that signers would refuse, so that the others don't wait for it. All are
+    /// then approved again. Returns `None` if it is no such batch, or if a signer doesn't abstain. Then it waits or ends
+    /// like a single transfer.
+    pub(super) async fn dissolve_batch(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+        signing: &mut Signing,
+    ) -> Result<Option<Next>, StepError> {
+        let request = &attempts.request;
+        let is_unsigned = attempts.complete.is_empty() && !signing.may_be_signed;
+        let is_ending = attempts.returns.is_some() || attempts.is_abandoned();
+        if !request.is_batch() || !is_unsigned || is_ending {
+            return Ok(None);
+        }
+        // Whoever abstains can't sign the batch later, so nobody is asked unless all can answer.
+        if !attempts.named.is_subset(&self.signers.able_signers(attempts.current.key)) {
+            return Ok(None);
+        }
+        let now = self.bus.now();
+        let refusal = self.bus.read(|state| {
+            // A freeze that even stops a cancellation covers all members, so none of them would gain anything.
+            check_request_frozen(state, request, Some(ReturnPurpose::Cancellation)).ok()?;
+            let mut payouts = request.payouts().iter();
+            payouts.find_map(|payout| check_member(state, payout.transfer, now, now).err())
+        });
+        let Some(refusal) = refusal else { return Ok(None) };
+        let answers = self.ask_to_abstain(id, attempts).await?;
+        signing.may_be_signed =
+            answers.iter().any(|answer| matches!(answer, Err(Missing::ForGood)));
+        let Ok(abstentions) = answers.into_iter().collect() else { return Ok(None) };
+        self.fail(id, refusal.to_string(), abstentions).await.map(Some)
+    }
+
+    /// Returns the answer of every signer that an attempt named.
+    async fn ask_to_abstain(
+        &self,
+        id: TransferId,
+        attempts: &Attempts,
+    ) -> Result<Vec<Result<Abstention, Missing>>, StepError> {
+        // Signers abstain only if witnesses have cosigned the log that they go by.
+        let position = self.bus.log().head().position.get();
+        self.checkpoints.wait_until_covered(position, 1).await?;
+        let asking = attempts.named.iter().map(|signer| self.abstention(id, *signer, position));
+        Ok(join_all(asking).await)
     }
 
     async fn cancel(

@@ -4,6 +4,7 @@
 //! | the log says | the next step | what a crash in it leaves |
 //! |---|---|---|
 //! | approved | `plan`: reserve funds and authorise the first attempt | nothing, or the attempt |
+//! | approved, and its network has batches | `batch`: the same for many transfers together | nothing, or the batch and its attempt |
 //! | signing | `sign`: orders to the signers, then record the signed transaction | orders that are repeated |
 //! | signed | `submit`: give the transaction to a node | a transaction that the node knows already |
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
@@ -16,6 +17,7 @@
 //! transfer exclude each other, so at most one takes effect. A signed transaction leaves the server only after it
 //! is in the log.
 
+mod batch;
 mod cosigners;
 mod destination;
 mod give_up;
@@ -34,6 +36,7 @@ pub use destination::{FeeEstimate, check_payment, default_fee_cap, pays_contract
 pub use signing_failed::{FailedSigning, NextAttempt, SignerFailure, next_attempt, signer_failure};
 
 use self::{
+    batch::Gathering,
     sign::Signing,
     watch::{OnChain, Watching},
 };
@@ -53,7 +56,7 @@ use std::{
 use strongroom_domain::{
     Command, Network, Refusal, Rule, Stream, TransferId, WalletId,
     charter::Role,
-    check_frozen,
+    check_request_frozen,
     clearance::{About, Clearance},
     clearance_status,
     deposit::BlockRef,
@@ -93,7 +96,7 @@ pub struct Transfers {
     /// otherwise all ask its node at once.
     lookups: BTreeMap<Network, Semaphore>,
     /// Locked while a transfer of the wallet is planned, so that no two choose the same funds.
-    planning: Mutex<BTreeMap<WalletId, Arc<tokio::sync::Mutex<()>>>>,
+    planning: Mutex<BTreeMap<WalletId, Arc<tokio::sync::Mutex<Gathering>>>>,
 }
 
 /// A transfer's state that is kept in memory between its steps. The log has everything that a restart must not lose.
@@ -175,6 +178,10 @@ impl Job for Transfers {
         let Some(transfer) = self.bus.read(|state| state.transfers.get(id).cloned()) else {
             return Ok(Next::Done);
         };
+        // The steps of its batch pay a member.
+        if transfer.batch().is_some() {
+            return Ok(Next::Done);
+        }
         let next = self.advance(*id, &transfer, memory).await?;
         let undone = transfer.attempts().and_then(|attempts| attempts.undone.as_ref());
         match (next, undone) {
@@ -219,6 +226,15 @@ impl Transfers {
             return Ok(next);
         }
         if let Some(wait) = self.blocked(transfer) {
+            if let Some(attempts) = transfer.attempts()
+                && let Some(next) = self.dissolve_batch(id, attempts, &mut memory.signing).await?
+            {
+                return Ok(next);
+            }
+            // A signer that was silent may abstain later.
+            if transfer.request().is_some_and(TransferRequest::is_batch) {
+                return Ok(Next::Wait(wait.until(after(self.bus.now(), self.settings.look_every))));
+            }
             return Ok(Next::Wait(wait));
         }
         if let Some(attempts) = transfer.attempts()
@@ -245,34 +261,43 @@ impl Transfers {
     fn open_transfers(&self, filter: impl Fn(&Transfer) -> bool) -> Vec<TransferId> {
         self.bus.read(|state| {
             let open = state.open_transfers.iter().copied();
-            open.filter(|id| state.transfers.get(id).is_some_and(&filter)).collect()
+            let is_wanted = |transfer: &Transfer| transfer.batch().is_none() && filter(transfer);
+            open.filter(|id| state.transfers.get(id).is_some_and(is_wanted)).collect()
         })
     }
 
     /// Returns the wait for the end of a freeze that covers the transfer.
-    fn frozen(&self, request: &TransferRequest) -> Option<Wait> {
-        let refusal = self.bus.read(|state| check_frozen(state, &request.intent)).err()?;
+    fn frozen(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<Wait> {
+        let refusal = self.bus.read(|state| check_request_frozen(state, request, returns)).err()?;
         Some(Wait::new(refusal.to_string()).alarm(Role::Initiator, "propose to lift the freeze"))
     }
 
     /// Returns the wait for an answer of compliance that has become too old, or is not clear any
-    /// more. A cancellation needs none.
-    fn uncleared(&self, transfer: &Transfer, request: &TransferRequest) -> Option<Wait> {
-        let returns = transfer.attempts().and_then(|attempts| attempts.returns);
+    /// more. A batch waits for those of its members. A cancellation needs none.
+    fn uncleared(&self, request: &TransferRequest, returns: Option<ReturnPurpose>) -> Option<Wait> {
         if returns == Some(ReturnPurpose::Cancellation) || request.internal.is_some() {
             return None;
         }
-        let about = About::Transfer(request.intent.transfer);
+        let members = request.payouts().iter().map(|payout| payout.transfer);
         let now = self.bus.now();
-        let clearing = self.bus.read(|state| clearance_status(state, &about, now)).ok()?;
-        Some(self.wait(SHORT_WAIT, clearing.waiting()?))
+        let reason = self.bus.read(|state| {
+            let waiting = |id| clearance_status(state, &About::Transfer(id), now).ok()?.waiting();
+            members.chain([request.intent.transfer]).find_map(waiting)
+        })?;
+        Some(self.wait(SHORT_WAIT, reason))
     }
 
     /// Returns what must end before signers may be asked. Signers check it themselves, too.
     fn blocked(&self, transfer: &Transfer) -> Option<Wait> {
         let needs_signers = matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_));
         let request = transfer.request().filter(|_| needs_signers)?;
-        if let Some(wait) = self.frozen(request).or_else(|| self.uncleared(transfer, request)) {
+        // The next attempt of an abandoned transfer is a cancellation, whatever the current one is.
+        let returns = transfer.attempts().and_then(|attempts| {
+            attempts.abandoned_by.map(|_| ReturnPurpose::Cancellation).or(attempts.returns)
+        });
+        if let Some(wait) =
+            self.frozen(request, returns).or_else(|| self.uncleared(request, returns))
+        {
             return Some(wait);
         }
         if request.delay_s == 0 {

@@ -2,8 +2,8 @@
 //! append. No signer has heard of the transfer before, so until then it can fail without any abstention.
 
 use super::{
-    SHORT_WAIT, Transfers, cosigners::plan_multisig, destination, signing_failed::describe_unable,
-    trusted_holders, wait_for_key,
+    SHORT_WAIT, Transfers, batch::Gathering, cosigners::plan_multisig, destination,
+    signing_failed::describe_unable, trusted_holders, wait_for_key,
 };
 use crate::{
     ChainNodes,
@@ -79,6 +79,9 @@ impl Transfers {
         let wallet = request.intent.wallet;
         // Neither answer depends on the wallet's funds, so other transfers of the wallet needn't wait for them.
         let quote = self.nodes.quote(network).await?;
+        if let Some(next) = self.gather(id, request, &quote).await? {
+            return Ok(next);
+        }
         let estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
         // From here until the attempt is authorised, no other transfer can choose the same funds.
         let lock = self.planning_lock(wallet);
@@ -142,7 +145,7 @@ impl Transfers {
 
     /// Returns the signers of the first attempt. A multisig wallet names all of its signers, because any
     /// `threshold` of them and the other cosigners will do.
-    fn first_signers(
+    pub(super) fn first_signers(
         &self,
         key: &ActiveKey,
         holders: &[SignerId],
@@ -166,7 +169,7 @@ impl Transfers {
         })
     }
 
-    fn planning_lock(&self, wallet: WalletId) -> Arc<tokio::sync::Mutex<()>> {
+    pub(super) fn planning_lock(&self, wallet: WalletId) -> Arc<tokio::sync::Mutex<Gathering>> {
         let mut locks = self.planning.lock().unwrap_or_else(PoisonError::into_inner);
         Arc::clone(locks.entry(wallet).or_default())
     }

@@ -125,7 +125,7 @@ impl Transfers {
         attempts: &Attempts,
         returns: Option<ReturnPurpose>,
     ) -> Result<Next, StepError> {
-        if let Some(wait) = self.frozen(&attempts.request) {
+        if let Some(wait) = self.frozen(&attempts.request, returns) {
             return Ok(Next::Wait(wait));
         }
         let cancels = returns == Some(ReturnPurpose::Cancellation);

@@ -34,6 +34,8 @@ pub(super) struct Signing {
     /// Since when the server has waited for the abstention of a signer that is silent. Only abstentions of all signers
     /// let the transfer fail without a transaction that cancels it.
     pub(super) silent_since: Option<Timestamp>,
+    /// A signer will never abstain from this batch, so it can't be dissolved.
+    pub(super) may_be_signed: bool,
     /// The signed transaction, until it is in the log.
     signed: Option<AttemptSigned>,
 }
@@ -41,9 +43,8 @@ pub(super) struct Signing {
 impl Signing {
     fn start(&mut self, attempt: u32, head: u64) {
         if self.attempt != attempt {
-            let Self { signer_changes, silent_since, .. } = *self;
             *self =
-                Self { attempt, position: head, signer_changes, silent_since, ..Self::default() };
+                Self { attempt, position: head, failures: 0, signed: None, ..std::mem::take(self) };
         }
     }
 }
@@ -113,6 +114,10 @@ impl Transfers {
         })?;
         let signing = &mut memory.signing;
         self.checkpoints.cover_for(attempts.current.key, signing.position).await?;
+        // A freeze may have come meanwhile, and signers may not have its entry yet.
+        if let Some(wait) = self.frozen(&attempts.request, attempts.returns) {
+            return Ok(Next::Wait(wait));
+        }
         let session = SigningSession {
             work: Work::Attempt { transfer: id, attempt: attempts.current.attempt },
             key: &key,

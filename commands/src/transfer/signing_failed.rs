@@ -176,6 +176,9 @@ impl Transfers {
         let were_asked = !failures.is_empty();
         let recorded = self.record_failures(id, attempts, failures, signing).await?;
         let Some((reason, suspects)) = recorded else { return Ok(Next::Continue) };
+        if let Some(next) = self.dissolve_batch(id, attempts, signing).await? {
+            return Ok(next);
+        }
         // Other signers wouldn't help, because nobody is suspected. The same ones are asked again soon, or at a visit.
         if were_asked && suspects.is_empty() {
             return self.signers.missing(reason, &attempts.current.signers);
@@ -356,16 +359,21 @@ impl Transfers {
     }
 
     /// Whether the time within which the transfer was approved is over, by the server's clock. Never, for an internal
-    /// move that nobody approves.
+    /// move that nobody approves. For a batch, that of every member must be over.
     pub(super) fn has_expired(&self, attempts: &Attempts) -> bool {
         if attempts.request.is_automatic() {
             return false;
         }
         let now = self.bus.now();
         self.bus.read(|state| {
-            let proposal = attempts.request.proposal.and_then(|id| state.proposals.get(&id));
-            let answers = proposal.and_then(|proposal| proposal.answers());
-            answers.is_none_or(|answers| now >= answers.opened.approval_ends_at())
+            let payouts = attempts.request.payouts().iter();
+            let members =
+                payouts.filter_map(|payout| state.transfers.get(&payout.transfer)?.request());
+            members.chain([&attempts.request]).all(|request| {
+                let proposal = request.proposal.and_then(|id| state.proposals.get(&id));
+                let answers = proposal.and_then(|proposal| proposal.answers());
+                answers.is_none_or(|answers| now >= answers.opened.approval_ends_at())
+            })
         })
     }
 }

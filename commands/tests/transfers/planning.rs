@@ -46,6 +46,7 @@ fn approved(institution: &Institution, intent: &Intent) -> (Payer, TransferReque
         approved_at: None,
         approved_fee_cap: intent.fee_cap,
         internal: None,
+        batch_role: strongroom_domain::transfer::BatchRole::Alone,
     };
     (institution.house.bus.read(|state| Payer::of(state, &request)).unwrap(), request)
 }

@@ -4,9 +4,13 @@
 //! The program needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
 //! signers accept a signature only over the statement that they compute from their own log. So if the server shows
 //! another entry, the signature is worthless. Nothing else that the server says decides anything.
+//!
+//! Approvals that are ready at the same time are signed together. Each one that doesn't count that way, for whatever
+//! reason, is then signed alone. So the program also works under edition 1, and one bad proposal stops no other.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    iter,
     pin::pin,
     time::Duration,
 };
@@ -21,20 +25,25 @@ use serde_json::{Value, json};
 use strongroom_api::application::{OpenProposal, RequestTransaction};
 use strongroom_chains::{Payable, payable};
 use strongroom_client::{
-    Approve, CheckedStatement, OpenApprovalKey, ServerClient, direct_client, read_body,
+    Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient, direct_client, read_body,
 };
 use strongroom_domain::{
-    Event, Intent, ProposalId, Recorded, Stream, TransferId,
+    Event, Intent, MAX_TOGETHER, ProposalId, Recorded, Stream, TransferId,
     policy::Label,
     proposal::{Booking, ProposalEvent, Subject},
     statement::Answer,
 };
 use strongroom_ledger::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_secrets::{confidential_url, outlive_terminal};
-use tokio::{sync::Semaphore, time::sleep};
+use tokio::{
+    sync::{Semaphore, mpsc, oneshot},
+    time::sleep,
+};
 
 /// The pause between two looks for new proposals.
 const POLL_PAUSE: Duration = Duration::from_millis(250);
+/// How long an approval waits for others, so that one signature covers them.
+const GATHER_PAUSE: Duration = Duration::from_millis(20);
 /// The pause after the first failed attempt to answer a proposal. It doubles with each further one.
 const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
 const MAX_RETRY_PAUSE: Duration = Duration::from_mins(1);
@@ -55,7 +64,9 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
     let server = config.connect()?;
     let key = config.approval_key()?;
     let own_id = server.get("/me").await?.get("person").cloned().unwrap_or_default();
+    let (ready, ready_approvals) = mpsc::channel(MAX_TOGETHER);
     let program = ApprovingProgram {
+        ready,
         server,
         key,
         own_id,
@@ -63,7 +74,19 @@ pub async fn follow(arguments: &Approve) -> Result<()> {
         first_attempts: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
         retries: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
     };
-    program.run().await
+    tokio::select! {
+        ended = program.run() => ended,
+        ended = program.sign_ready(ready_approvals) => ended,
+    }
+}
+
+/// A proposal that agrees with its order.
+struct ReadyApproval {
+    proposal: ProposalId,
+    /// The entry that was compared with the order.
+    opened_at: Head,
+    /// Is told if the server has recorded the approval, and is dropped otherwise.
+    recorded: oneshot::Sender<()>,
 }
 
 struct ApprovingProgram {
@@ -74,6 +97,7 @@ struct ApprovingProgram {
     first_attempts: Semaphore,
     /// Retries have slots of their own, so that proposals without an order don't delay new ones.
     retries: Semaphore,
+    ready: mpsc::Sender<ReadyApproval>,
 }
 
 impl ApprovingProgram {
@@ -169,6 +193,11 @@ impl ApprovingProgram {
         let difference = first_difference(&subject, &order)
             .map_err(|error| anyhow!("the accounting system's answer is not an order: {error}"))?;
         let Some(field) = difference else {
+            let (recorded, was_recorded) = oneshot::channel();
+            self.ready.send(ReadyApproval { proposal, opened_at, recorded }).await?;
+            if was_recorded.await.is_ok() {
+                return Ok(());
+            }
             return approval.send_signed(&self.server, &self.key).await.map(drop);
         };
         tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
@@ -176,6 +205,44 @@ impl ApprovingProgram {
         let refusal = CheckedStatement::read(&self.server, proposal, Answer::Decline).await?;
         ensure!(refusal.opened_at()? == opened_at, "the server's statements name two entries");
         refusal.send_signed(&self.server, &self.key).await.map(drop)
+    }
+
+    /// Signs the approvals that are ready together, until the process ends.
+    async fn sign_ready(&self, mut approvals: mpsc::Receiver<ReadyApproval>) -> Result<()> {
+        let mut last_error = String::new();
+        loop {
+            let mut ready = vec![approvals.recv().await.context("the program has ended")?];
+            sleep(GATHER_PAUSE).await;
+            ready.extend(iter::from_fn(|| approvals.try_recv().ok()).take(MAX_TOGETHER - 1));
+            if ready.len() > 1
+                && let Err(error) = self.approve_together(ready).await
+                && remember_error(&error, &mut last_error)
+            {
+                tracing::info!(%error, "not approved together: approving each alone");
+            }
+        }
+    }
+
+    async fn approve_together(&self, ready: Vec<ReadyApproval>) -> Result<()> {
+        let proposals: Vec<_> = ready.iter().map(|approval| approval.proposal).collect();
+        let statement = CheckedList::read(&self.server, &proposals).await?;
+        // This is a second text, so the server could make it name other entries than those that were compared.
+        let was_compared = |listed: &(ProposalId, Head)| {
+            ready.iter().any(|approval| (approval.proposal, approval.opened_at) == *listed)
+        };
+        ensure!(
+            statement.listed().iter().all(was_compared),
+            "the server's statements name two entries"
+        );
+        let response = statement.send_signed(&self.server, &self.key).await?;
+        let approved: BTreeSet<_> = list(&response, "approved").filter_map(Value::as_str).collect();
+        for ReadyApproval { proposal, recorded, .. } in ready {
+            if approved.contains(proposal.to_string().as_str()) {
+                // Nobody listens any more if the proposal has left the list of open ones.
+                let _ = recorded.send(());
+            }
+        }
+        Ok(())
     }
 
     /// Reads from the entry `opened_at` what the proposal asks.

@@ -1,4 +1,4 @@
-//! The program `strongroom`. It only sets the exit code.
+//! The program `strongroom`. It only chooses the allocator, and sets the exit code.
 
 use std::{
     io::{Write as _, stderr, stdout},
@@ -6,9 +6,14 @@ use std::{
 };
 
 use clap::Parser as _;
+use mimalloc::MiMalloc;
 use strongroom_cli::Arguments;
 use strongroom_client::Say;
 use strongroom_secrets::{Memory, harden};
+
+/// The server spends less time in it than in the C library's. Neither wipes what is freed: secrets do that themselves.
+#[global_allocator]
+static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
     // Locks only secrets in memory. The caches are large, and not secret.

@@ -1,21 +1,28 @@
 //! `strongroom approve`: shows a proposal's statement, and signs exactly this text. It refuses a text
-//! that names another proposal, person or answer.
+//! that names another proposal, person or answer. Several proposals have one statement together.
 
 use std::fmt::Display;
 use std::io::{BufRead as _, stdin};
 
-use anyhow::{Context as _, Result, anyhow, bail};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
 
-use crate::{OpenApprovalKey, Say, ServerClient, UserConfigFile, wait_for};
+use crate::{
+    CheckedList, OpenApprovalKey, Say, ServerClient, UserConfigFile, together::left_out_lines,
+    wait_for,
+};
 
 #[derive(Args)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of the command line")]
 pub struct Approve {
-    /// The proposal's id.
-    #[arg(required_unless_present = "follow")]
-    pub proposal: Option<ProposalId>,
+    /// The proposal's id. With several, you approve up to 100 transfers and bookings with one signature.
+    #[arg(value_name = "PROPOSAL", required_unless_present_any = ["follow", "waiting"])]
+    pub proposals: Vec<ProposalId>,
+    /// Show the oldest 100 transfers and bookings that wait for you, and approve them with one signature.
+    #[arg(long, conflicts_with_all = ["proposals", "decline", "yes", "follow"])]
+    pub waiting: bool,
     #[command(flatten)]
     pub config: UserConfigFile,
     /// Decline instead of approving.
@@ -26,7 +33,7 @@ pub struct Approve {
     pub yes: bool,
     /// For programs: approve the payouts and bookings that your accounting system has ordered, until the command is
     /// stopped.
-    #[arg(long, requires = "ask", conflicts_with_all = ["proposal", "decline", "yes"])]
+    #[arg(long, requires = "ask", conflicts_with_all = ["proposals", "decline", "yes"])]
     pub follow: bool,
     /// The URL under which your accounting system returns each order by its reference: https://…, or http://… on this
     /// machine.
@@ -39,14 +46,31 @@ impl Approve {
         wait_for(self.answer(say))
     }
 
-    /// Answers one proposal. `--follow` is in `strongroom_cli`, because it reads orders with the API's types.
+    /// Answers the proposals. `--follow` is in `strongroom_cli`, because it reads orders with the API's types.
     pub async fn answer(&self, say: &mut Say<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;
-        let proposal = self.proposal.context("the proposal's id is missing")?;
         let answer = if self.decline { Answer::Decline } else { Answer::Approve };
-        let statement = CheckedStatement::read(&server, proposal, answer).await?;
-        say.text(&format!("{}\n", statement.text))?;
+        if let [proposal] = *self.proposals {
+            let statement = CheckedStatement::read(&server, proposal, answer).await?;
+            self.confirm(&statement.text, answer, say)?;
+            return say.json(&statement.send_signed(&server, &config.approval_key()?).await?);
+        }
+        ensure!(!self.decline, "not signed: decline each proposal alone");
+        let list = CheckedList::read(&server, &self.proposals).await?;
+        say.text(list.left_out())?;
+        self.confirm(list.text(), answer, say)?;
+        let response = list.send_signed(&server, &config.approval_key()?).await?;
+        say.json(&response)?;
+        // A script must not take a part for the whole.
+        let left_out = list.left_out().to_owned() + &left_out_lines(&response);
+        ensure!(left_out.is_empty(), "not all proposals are approved\n{left_out}");
+        Ok(())
+    }
+
+    /// Shows the text, and fails unless the person wants to sign it.
+    fn confirm(&self, text: &str, answer: Answer, say: &mut Say<'_>) -> Result<()> {
+        say.text(&format!("{text}\n"))?;
         if !self.yes {
             say.text(&format!("Type `{}` to sign this text: ", word(answer)))?;
             let mut line = String::new();
@@ -55,7 +79,7 @@ impl Approve {
                 bail!("not signed: expected the word `{}`", word(answer));
             }
         }
-        say.json(&statement.send_signed(&server, &config.approval_key()?).await?)
+        Ok(())
     }
 }
 
@@ -131,36 +155,44 @@ fn nothing_to_sign(response: &Value) -> Option<anyhow::Error> {
 }
 
 /// Replaces characters that could control the terminal.
-fn printable(text: &str) -> String {
+pub(crate) fn printable(text: &str) -> String {
     let is_printable = |character: &char| (' '..='~').contains(character);
     text.chars().map(|character| if is_printable(&character) { character } else { '?' }).collect()
 }
 
-/// Refuses text that isn't a statement of this person with this answer about this proposal, or that has
-/// characters that people can't see. Some of these control the terminal.
-fn check(text: &str, proposal: ProposalId, approver: PersonId, decline: bool) -> Result<()> {
+/// Refuses text that doesn't begin as this person's statement with this answer, or that has characters that people
+/// can't see. Some of these control the terminal.
+pub(crate) fn check_opening(
+    text: &str,
+    title: &str,
+    approver: PersonId,
+    answer: &str,
+) -> Result<()> {
     let refuse = |reason: &str| Err(not_signed(reason));
     if text.chars().any(|character| character != '\n' && is_hidden(character)) {
         return refuse("the text contains characters that people can't see");
     }
-    let word = if decline { "DECLINE" } else { "APPROVE" };
     let is_opening = |program: &str| {
-        text.starts_with(&format!(
-            "Strongroom approval statement, version 1\n\nI, approver {approver}{program},\n{word} the \
-             following.\n\n"
-        ))
+        text.starts_with(&format!("{title}\n\nI, approver {approver}{program},\n{answer}\n\n"))
     };
     if !is_opening("") && !is_opening(" (a program)") {
         return refuse("the text isn't this approver's statement with this answer");
     }
+    Ok(())
+}
+
+/// Refuses text that isn't a statement of this person with this answer about this proposal.
+fn check(text: &str, proposal: ProposalId, approver: PersonId, decline: bool) -> Result<()> {
+    let answer = if decline { "DECLINE the following." } else { "APPROVE the following." };
+    check_opening(text, "Strongroom approval statement, version 1", approver, answer)?;
     let named: Vec<_> = text.lines().filter_map(|line| line.strip_prefix("Proposal:")).collect();
     match named.as_slice() {
         [line] if line.trim() == proposal.to_string() => Ok(()),
-        _ => refuse("the text must name this proposal exactly once"),
+        _ => Err(not_signed("the text must name this proposal exactly once")),
     }
 }
 
-fn not_signed(reason: impl Display) -> anyhow::Error {
+pub(crate) fn not_signed(reason: impl Display) -> anyhow::Error {
     anyhow!("not signed: {reason}")
 }
 

@@ -34,6 +34,7 @@ mod price_feed;
 mod reserves;
 mod signer;
 mod terminal;
+mod together;
 pub mod token_key;
 mod user_config;
 mod visit;
@@ -49,6 +50,7 @@ pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
 pub use terminal::{Say, cant_read, cant_write, parse_label, read_file, read_json, wait_for};
+pub use together::CheckedList;
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,
 };

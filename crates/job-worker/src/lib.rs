@@ -91,7 +91,7 @@ pub trait Log: Send + Sync + 'static {
     fn now(&self) -> Timestamp;
     /// Waits until everything that was decided so far is in the log, or until the log has stopped.
     fn durable(&self) -> BoxFuture<'_, ()>;
-    /// Calls `wake` with the stream of each event that is new from now on. The future ends only if
+    /// Calls `wake` with the streams of the events that are new from now on, in any order. The future ends only if
     /// the log is damaged or has stopped, and returns the reason.
     fn follow(&self, wake: Wake) -> BoxFuture<'static, String>;
 }

@@ -63,7 +63,7 @@ pub(super) async fn list(context: PageContext) -> Result<Page, Problem> {
 }
 
 /// The proposals that wait for this person. Those without a value come last.
-fn largest_first(context: &PageContext) -> Vec<&Row> {
+pub(super) fn largest_first(context: &PageContext) -> Vec<&Row> {
     let mut rows = context.proposals_to_answer();
     rows.sort_by_cached_key(|row| (Reverse(row.read::<Amount>("value").ok()), row.position()));
     rows
@@ -75,7 +75,7 @@ fn proposed_transfer(proposal: &Row) -> Option<ProposedTransfer> {
 }
 
 /// Says what is unusual about a withdrawal. Empty for other proposals.
-fn unusual(proposal: &Row) -> String {
+pub(super) fn unusual(proposal: &Row) -> String {
     let facts = proposed_transfer(proposal).map(|transfer| transfer.unusual).unwrap_or_default();
     let words = facts.iter().map(|fact| match fact {
         Unusual::FirstPayment => "first payment there",
@@ -87,7 +87,7 @@ fn unusual(proposal: &Row) -> String {
 }
 
 /// The freezes that stop the money which a proposal would move.
-fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice> {
+pub(super) fn freezes(context: &PageContext, proposal: &Row) -> Vec<FreezeNotice> {
     let scopes = context.state(|ledger| {
         let answers = ledger.proposals.get(&proposal.read("proposal").ok()?)?.answers()?;
         Some(freeze_scopes(ledger, &answers.opened.subject))
@@ -170,7 +170,7 @@ fn adds_key(proposal: &Row, person: &str) -> bool {
     key_owner.is_some_and(|key_owner| key_owner == person)
 }
 
-fn title(proposal: &Row) -> String {
+pub(super) fn title(proposal: &Row) -> String {
     if let Some(transfer) = proposed_transfer(proposal) {
         return format!("Pay {}", transfer.known_as);
     }
@@ -288,14 +288,14 @@ async fn earlier_payments(
 }
 
 /// An answer that the person can sign here. Each answer has its own text, so a signature says which one was given.
-struct Form<'a> {
+pub(super) struct Form<'a> {
     answer: &'static str,
-    text: &'a str,
-    sha256: String,
+    pub(super) text: &'a str,
+    pub(super) sha256: String,
 }
 
 impl<'a> Form<'a> {
-    fn new(answer: &'static str, text: &'a str) -> Self {
+    pub(super) fn new(answer: &'static str, text: &'a str) -> Self {
         let sha256 = hex::encode(Sha256::digest(text.as_bytes()));
         Self { answer, text, sha256 }
     }

@@ -58,6 +58,7 @@ mod security;
 pub mod sign_in;
 mod sign_ins;
 mod statement;
+mod together;
 mod visits;
 mod wallets;
 mod withdrawal;
@@ -109,6 +110,7 @@ static PAGES: &[PageRoute] = &[
     page("Custody", "Wallets", "/wallets/{id}", || get(wallets::wallet)),
     page("Custody", "", "/search", || get(search::page)),
     page("Approvals", "To approve", "/approvals", || get(approvals::list)),
+    page("Approvals", "To approve", "/approvals/together", || get(together::page)),
     page("Approvals", "To approve", "/approvals/{proposal}", || get(approvals::proposal)),
     page("Approvals", "Time locks", "/queue", || get(queue::page)),
     page("Approvals", "Your keys", "/passkey", || get(sign_in::keys)),

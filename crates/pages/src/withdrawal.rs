@@ -276,6 +276,9 @@ impl Timeline<'_> {
                 done(&format!("Requested by {}", (self.name)(row.text("maker"))))
             }
             "transfer.move-requested" => done("Started by the server, within an approved limit"),
+            "transfer.batch-formed" => done("Formed by the server, to pay several withdrawals"),
+            "transfer.batched" => Step::new(Tone::Paid, "Joined a batch", row.text("batch")),
+            "transfer.unbatched" => done("Its batch failed, so it is paid alone"),
             "transfer.refused" => ended("Refused"),
             "transfer.cleared" => done("Cleared by compliance"),
             "proposal.approved" => Step::new(Tone::Paid, self.answer(at, "Approved"), ""),

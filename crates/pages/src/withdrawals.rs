@@ -144,6 +144,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
         id: row.text("transaction").to_owned(),
         client: match row.get("client").as_str() {
             Some(client) => name(row.text("client_label"), client),
+            None if !row.get("batch").is_null() => plain("A batch of withdrawals"),
             None => plain("Between our wallets"),
         },
         destination: destination_name(row),

@@ -31,6 +31,7 @@ use strongroom_commands::{
 use strongroom_projections::Projections;
 use strongroom_signer_connection::{TlsKey, connecting};
 use strongroom_store::BoxFuture;
+use tokio::time::Instant;
 
 use crate::{
     ServeError,
@@ -40,6 +41,9 @@ use crate::{
     replicas::Replicas,
     traces::Traces,
 };
+
+/// How long reconciliation waits until the reports contain the log's newest entry.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What requests need of the background jobs.
 pub(super) struct Running {
@@ -62,6 +66,9 @@ pub(super) fn start(
 ) -> Result<Running, ServeError> {
     let mut nodes = nodes(&config.nodes, tls)?;
     nodes.fees_for = Duration::from_millis(config.pace.fee_cache_ms);
+    let batch_delay =
+        |node: &NodeConfig| Some((node.network, Duration::from_millis(node.batch_ms?)));
+    nodes.batch_delays = config.nodes.iter().filter_map(batch_delay).collect();
     let nodes = Arc::new(nodes);
     // Signers are witnesses, so the checkpoints need them.
     let keys = Arc::clone(&publishing.keys);
@@ -108,7 +115,7 @@ pub(super) fn start(
         let request = worker.start(Reconciliation {
             bus: bus.clone(),
             nodes: Arc::clone(&nodes),
-            read_model: Arc::new(Reports(projections.clone())),
+            read_model: Arc::new(Reports { projections: projections.clone(), bus: bus.clone() }),
             owner: config.owner,
             every_s: config.every_s.max(1),
             last: last.clone(),
@@ -158,7 +165,10 @@ fn controls(
 }
 
 /// The reports, for reconciliation.
-struct Reports(Projections);
+struct Reports {
+    projections: Projections,
+    bus: Bus,
+}
 
 impl ReadModel for Reports {
     fn count(
@@ -166,7 +176,12 @@ impl ReadModel for Reports {
         ledger: CountLedger,
     ) -> BoxFuture<'_, Result<Option<(Counters, Counters)>, String>> {
         Box::pin(async move {
-            let counted = self.0.read(move |view| {
+            // Both sides are counted at the same entry, and the reports commit the newest ones late unless somebody waits.
+            let head = self.bus.log().head().position.get();
+            let caught_up =
+                self.projections.wait_for(head, Instant::now() + CATCH_UP_TIMEOUT).await;
+            caught_up.map_err(|behind| behind.to_string())?;
+            let counted = self.projections.read(move |view| {
                 let ledger = ledger(view.head()?.position.get());
                 ledger.map(|ledger| Ok((ledger, view.counters()?))).transpose()
             });

@@ -4,7 +4,7 @@
 
 mod standing;
 
-pub use standing::Authorised;
+pub use standing::{Authorised, AuthorisedMember, check_member};
 
 use crate::{
     Command, Corrupt, Head, Position, Recorded, RecordedEvent, Refusal, Rule, State, Timestamp,

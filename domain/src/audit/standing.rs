@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// An attempt that a signer may sign, with everything that it needs to check the transaction. Only
 /// [`super::Audited::authorised`] creates one.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct Authorised<'log> {
     intent: &'log Intent,
     attempt: &'log AttemptAuthorised,
@@ -29,9 +29,23 @@ pub struct Authorised<'log> {
     tokens: &'log Tokens,
     cancellation_cap: Amount,
     delay_s: u64,
+    members: Vec<AuthorisedMember<'log>>,
+}
+
+/// A transfer that a batch may pay.
+#[derive(Clone, Copy, Debug)]
+pub struct AuthorisedMember<'log> {
+    pub intent: &'log Intent,
+    /// As [`Authorised::delay_s`].
+    pub delay_s: u64,
 }
 
 impl<'log> Authorised<'log> {
+    /// The transfers that the attempt pays if it is a batch's. Empty for its cancellation.
+    pub fn members(&self) -> &[AuthorisedMember<'log>] {
+        &self.members
+    }
+
     /// Seconds to wait after the approval: as approved, or as the policy in force demands if that
     /// is longer.
     pub const fn delay_s(&self) -> u64 {
@@ -116,12 +130,13 @@ pub(super) fn authorised(
     if !holding.funds.is_reserved(id) {
         return Rule::WalletReserved.refuse("nothing is set aside for this transfer");
     }
-    decision::check_frozen(state, intent)?;
+    decision::check_request_frozen(state, request, attempts.returns)?;
     decision::check_released(request, request.delay_s, now)?;
     // The approval must not have expired at this time. A signer that signed in time can sign a
     // replacement later, because that pays the same or nobody. At the epoch nothing has expired.
     let valid_at = if has_signed_before { Timestamp::EPOCH } else { now };
     let mut delay_s = request.delay_s;
+    let mut members = Vec::new();
     match attempts.returns {
         Some(ReturnPurpose::Cancellation) => check_cancellation(state, attempts, valid_at)?,
         // No more signatures for the payment, even if the server goes on asking for them.
@@ -134,12 +149,18 @@ pub(super) fn authorised(
         Some(ReturnPurpose::Child { .. }) | None if request.is_automatic() => {
             decision::check_allowed(state, request)?;
         }
+        // Nobody approves a batch. Each member must pass as if it were paid alone.
+        Some(ReturnPurpose::Child { .. }) | None if request.is_batch() => {
+            for payout in request.payouts() {
+                members.push(check_member(state, payout.transfer, now, valid_at)?);
+            }
+        }
         Some(ReturnPurpose::Child { .. }) | None => {
             delay_s = delay_s.max(check_approval(state, request, now, valid_at)?);
         }
     }
     // A cancellation is paid from what is left of the hold, so the hold needn't be complete.
-    if attempts.returns != Some(ReturnPurpose::Cancellation) {
+    if attempts.returns != Some(ReturnPurpose::Cancellation) && !request.is_batch() {
         check_hold(state, request)?;
     }
     Ok(Authorised {
@@ -153,7 +174,27 @@ pub(super) fn authorised(
         tokens: &state.policy()?.tokens,
         cancellation_cap: decision::cancellation_cap(state, attempts),
         delay_s,
+        members,
     })
+}
+
+/// Checks for a transfer that a batch pays, or is about to pay, all that a single payment must pass. Its approval must
+/// not have expired at `valid_at`.
+pub fn check_member(
+    state: &State,
+    id: TransferId,
+    now: Timestamp,
+    valid_at: Timestamp,
+) -> Result<AuthorisedMember<'_>, Refusal> {
+    let check = |request: &TransferRequest| {
+        decision::check_frozen(state, &request.intent)?;
+        decision::check_released(request, request.delay_s, now)?;
+        check_hold(state, request)?;
+        check_approval(state, request, now, valid_at)
+    };
+    let request = state.request(id)?;
+    let delay_s = check(request).map_err(|refusal| refusal.for_member(id))?;
+    Ok(AuthorisedMember { intent: &request.intent, delay_s: delay_s.max(request.delay_s) })
 }
 
 /// Checks that the payment may be cancelled. This needs an approval only if the log has a signed
@@ -294,7 +335,8 @@ fn check_hold(state: &State, request: &TransferRequest) -> Result<(), Refusal> {
 }
 
 /// Counts people other than the maker who have approved, are still approvers, and still have the
-/// key that they signed with. Their signatures were verified when their answers were read.
+/// key that they signed with. Their signatures were verified when their answers were read, and one
+/// over several proposals once for all of them.
 fn check_quorums(state: &State, answers: &Answers, quorums: &Quorums) -> Result<(), Refusal> {
     let charter = state.charter.in_force()?;
     let maker = answers.opened.maker;

@@ -2,7 +2,6 @@
 
 use super::{Enrolment, Link};
 use crate::{Bytes, Digest, TextError, text::as_text};
-use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 use uuid::Uuid;
 
@@ -30,8 +29,7 @@ impl Enrolment {
 }
 
 /// The Ed25519 key with which a server or a Lightning gate signs its TLS handshakes. Its text is hexadecimal.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(into = "String", try_from = "String")]
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct TlsPublicKey(pub [u8; 32]);
 
 impl fmt::Display for TlsPublicKey {

@@ -6,7 +6,7 @@ use super::{CharterEvent, CharterInForce, PeopleChange};
 use crate::{Event, Refusal, Rule, Stream};
 
 /// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
-pub const NEWEST_EDITION: u32 = 1;
+pub const NEWEST_EDITION: u32 = 2;
 
 /// An edition whose rules this program doesn't have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -53,8 +53,7 @@ pub enum About {
 
 /// One question of compliance. Its text is `service:<name>`, `travel-rule`, `ownership`, `lists` or
 /// `observers:<number>`.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Check {
     /// A screening service.
     Service(Label),

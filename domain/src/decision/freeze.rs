@@ -2,10 +2,12 @@
 
 use super::{Decided, ask};
 use crate::{
-    Intent, Refusal, Rule, State, Stream,
+    ClientId, Intent, Refusal, Rule, State, Stream,
     charter::Role,
     freeze::{self, FreezeScope},
+    transfer::{ReturnPurpose, TransferRequest},
 };
+use uuid::Uuid;
 
 pub(super) fn set(state: &State, set: freeze::Set) -> Decided {
     state.charter.in_force()?.require_role(set.person, Role::Officer)?;
@@ -31,4 +33,24 @@ pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
         state.freezes.check(intent, claim.client)?;
     }
     Ok(())
+}
+
+/// Like [`check`], for a transfer's attempt with this purpose. A freeze of one member stops the payment of a batch. It
+/// doesn't stop its cancellation, because the money of the others would be frozen too.
+pub fn check_request(
+    state: &State,
+    request: &TransferRequest,
+    returns: Option<ReturnPurpose>,
+) -> Result<(), Refusal> {
+    if !request.is_batch() {
+        return check(state, &request.intent);
+    }
+    state.freezes.check(&request.intent, ClientId(Uuid::nil()))?;
+    if returns == Some(ReturnPurpose::Cancellation) {
+        return Ok(());
+    }
+    request.payouts().iter().try_for_each(|payout| {
+        let member = state.request(payout.transfer)?;
+        check(state, &member.intent).map_err(|refusal| refusal.for_member(payout.transfer))
+    })
 }

@@ -7,6 +7,12 @@ use crate::{
     account::{self, Charge},
     transfer::{ConfirmedPayment, TransferRequest},
 };
+use std::collections::BTreeSet;
+
+/// Returns the accounts that have a hold for a transfer. A batch has none, because each member keeps its own.
+fn holders(state: &State, intent: &Intent) -> BTreeSet<AccountId> {
+    if state.transfer(intent.transfer).is_batch() { BTreeSet::new() } else { intent.payers() }
+}
 
 /// Reserves each sum in the account that pays it.
 pub(super) fn place(state: &State, intent: &Intent, sums: &Sums) -> Decided {
@@ -20,7 +26,7 @@ pub(super) fn place(state: &State, intent: &Intent, sums: &Sums) -> Decided {
 /// Releases all holds, because the transfer came to nothing.
 pub(crate) fn void(state: &State, intent: &Intent) -> Decided {
     let void = |id| state.ask_account(id, account::Command::VoidHold { transfer: intent.transfer });
-    intent.payers().into_iter().map(void).collect()
+    holders(state, intent).into_iter().map(void).collect()
 }
 
 /// Raises the hold for the network's fee. `sums` is everything that the transfer reserves from
@@ -60,7 +66,7 @@ pub(super) fn post(state: &State, request: &TransferRequest, paid: Amount, fee: 
             state.claim(id)?.holds.get(&request.intent.transfer).copied().unwrap_or_default();
         state.ask_account(id, account::Command::PostHold(split(request, id, hold, paid, fee)))
     };
-    request.intent.payers().into_iter().map(post).collect()
+    holders(state, &request.intent).into_iter().map(post).collect()
 }
 
 /// Reserves again what a payment took, because a reorganisation undid it.
@@ -71,5 +77,5 @@ pub(super) fn restore(state: &State, payment: &ConfirmedPayment) -> Decided {
         let charge = split(request, id, hold, payment.confirmed.paid, payment.confirmed.fee);
         state.ask_account(id, account::Command::Restore(charge))
     };
-    request.intent.payers().into_iter().map(restore).collect()
+    holders(state, &request.intent).into_iter().map(restore).collect()
 }

@@ -6,6 +6,7 @@
 //! the state, the command and the entry's date.
 
 mod ask;
+pub(crate) mod batch;
 mod ceiling;
 mod ceremony;
 pub(crate) mod clearance;
@@ -31,13 +32,15 @@ mod rotation;
 pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
+mod together;
 
 pub(crate) use ask::{Decided, Events, ask};
+pub use batch::{check_batchable, form_batch};
 pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
 pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
 pub use custody::{can_credit, credited_account, next_path};
-pub use freeze::check as check_frozen;
+pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
 pub use moves::MoveLimits;
@@ -54,12 +57,15 @@ pub(crate) use request::{judge_again, judge_by_own_clock};
 pub use signers::{check_programs, check_trusted};
 pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
+pub use together::{
+    MAX_TOGETHER, can_approve_together, check_together_edition, statement_together, why_left_out,
+};
 
 use crate::{
     Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
     key::{self, KeyRequest},
     order, signer,
-    statement::SignedAnswer,
+    statement::{Answer, SignedAnswer},
     transfer::{self, MoveRequested},
     wallet::Created,
 };
@@ -74,7 +80,7 @@ pub fn decide(
 ) -> Result<Vec<(Stream, Event)>, Refusal> {
     order::check_unused(state, &command)?;
     check_new_ids(state, &command, now)?;
-    let events = events_of(state, command, now)?.0;
+    let events = batch::with_members(state, events_of(state, command, now)?)?.0;
     crate::charter::check_edition_is_known(&events)?;
     Ok(events)
 }
@@ -157,6 +163,10 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
             let signed = SignedAnswer { answer, approver, key, evidence };
             proposal::answer(state, proposal, &signed, now)
         }
+        C::ApproveTogether { proposals, approver, key, evidence } => {
+            let signed = SignedAnswer { answer: Answer::Approve, approver, key, evidence };
+            together::approve(state, &proposals, &signed, now)
+        }
         C::CancelProposal { proposal, person } => proposal::cancel(state, proposal, person),
         C::ExpireProposal { proposal } => proposal::expire(state, proposal, now),
         C::ConfirmKey { key, confirmed } => ceremony::confirm(state, key, confirmed),
@@ -218,6 +228,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
         C::ReorganiseDeposit { deposit } => custody::reorganise(state, deposit),
         C::AuthoriseAttempt { transfer, attempt, spends } => {
             payment::authorise(state, transfer, attempt, spends, now)
+        }
+        C::AuthoriseBatch { batch, members, attempt, utxos } => {
+            batch::authorise(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
         }
         C::RecordRefusal { transfer, refused } => {
             state.ask_transfer(transfer, transfer::Command::RecordRefusal(refused))

@@ -166,6 +166,12 @@ fn required(state: &State, fact: ChainFact) -> Option<u8> {
         Some(policy.observers_of_wallet(wallet, holding, asset))
     };
     match fact {
+        // Observers look at the transactions of a batch once for all members.
+        ChainFact::Paid(id) | ChainFact::Unpaid { transfer: id, .. }
+            if state.transfer(id).batch().is_some() =>
+        {
+            None
+        }
         ChainFact::Deposit(id) => {
             let seen = state.deposits.get(&id).filter(|deposit| deposit.is_waiting())?.seen()?;
             Some(policy.observers_of_deposit(&arrived_deposit(state, seen).ok()?))

@@ -4,7 +4,7 @@
 //! for example because every signer that an attempt named has abstained. `chains` builds and reads
 //! the transactions.
 
-use super::{Decided, Events, freeze, holds, moves, observers, proposal, signers, stuck};
+use super::{Decided, Events, batch, freeze, holds, moves, observers, proposal, signers, stuck};
 use crate::{
     Amount, FundsModel, Intent, ProposalId, Refusal, Rule, State, Timestamp, TransferId,
     cancellation,
@@ -93,7 +93,11 @@ pub(super) fn authorise(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let intent = &request.intent;
-    freeze::check(state, intent)?;
+    // A repeated attempt has no event of the transfer, so `batch::with_members` wouldn't see that it reserves UTXOs.
+    if let Some(batch) = transfer.batch() {
+        return batch::refuse_member(batch);
+    }
+    freeze::check_request(state, request, None)?;
     check_released(request, request.delay_s, now)?;
     check_attempt(state, intent, &attempt)?;
     signers::check_programs(state, &attempt.signers)?;

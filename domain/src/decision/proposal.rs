@@ -8,7 +8,7 @@ use crate::{
     proposal::{
         self, Answers, ApprovedProposal, Approvers, Opened, Proposal, ProposalEvent, Subject,
     },
-    statement::{self, ProposalContext, SignedAnswer},
+    statement::{self, ProposalContext, SignedAnswer, Verified},
     transfer::Command,
 };
 use std::collections::BTreeSet;
@@ -110,6 +110,17 @@ pub(super) fn answer(
     check_current(charter, &answers.opened)?;
     let context = proposal_context(state, id)?;
     let verified = statement::verify_answer(state, &context, answers, signed)?;
+    record_answer(state, id, verified, now)
+}
+
+/// Returns an answer's event, and what follows if it is the deciding one.
+pub(super) fn record_answer(
+    state: &State,
+    id: ProposalId,
+    verified: Verified,
+    now: Timestamp,
+) -> Decided {
+    let answers = state.proposal(id).answers_unless_closed()?;
     let approvers = approvers(state, answers)?;
     let events =
         state.ask_proposal(id, proposal::Command::Answer { answer: verified, approvers, now })?;

@@ -43,7 +43,9 @@ pub(super) fn request(
 
 fn check_waiting(state: &State, client: ClientId) -> Result<(), Refusal> {
     let ids = (client, TransferId(Uuid::nil()))..=(client, TransferId(Uuid::max()));
-    if state.waiting_transfers.range(ids).count() < MAX_WAITING {
+    // Counting takes a step for each transfer, so it is left out while all clients together have fewer.
+    let waiting = &state.waiting_transfers;
+    if waiting.len() < MAX_WAITING || waiting.range(ids).count() < MAX_WAITING {
         return Ok(());
     }
     let reason = format!(

@@ -27,7 +27,7 @@ pub(super) fn authorise_return(
     let request = state.request(id)?;
     let transfer = state.transfer(id);
     let intent = &request.intent;
-    freeze::check(state, intent)?;
+    freeze::check_request(state, request, Some(returned.returns))?;
     super::moves::check_budget(state, request, now)?;
     let (holding, _) = check_attempt(state, intent, &returned.attempt)?;
     super::check_programs(state, &returned.attempt.signers)?;

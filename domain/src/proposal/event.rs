@@ -1,7 +1,9 @@
 //! The events of proposals.
 
 use super::Subject;
-use crate::{Bytes, PersonId, Timestamp, approval_key::Evidence, event::events, policy::Quorums};
+use crate::{
+    Bytes, Command, PersonId, Timestamp, approval_key::Evidence, event::events, policy::Quorums,
+};
 use std::collections::BTreeSet;
 
 events! {
@@ -30,8 +32,10 @@ events! {
         pub approver: PersonId,
         /// One of the approver's keys.
         pub key: Bytes,
-        /// What proves that the key signed the approval statement.
-        pub evidence: Evidence,
+        /// What proves that the key signed the approval statement. `None` if that was about several proposals: then only
+        /// the entry's command has it.
+        #[serde(default, skip_serializing_if = "Option::is_none")]
+        pub evidence: Option<Evidence>,
         /// Whether the approver is a program.
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         pub program: bool,
@@ -82,5 +86,15 @@ impl Opened {
     /// that much later.
     pub fn approval_ends_at(&self) -> Timestamp {
         self.expires_at.plus_seconds(self.delay_s)
+    }
+}
+
+impl Approved {
+    /// Returns what proves this approval. `command` is that of the event's entry.
+    pub const fn evidence_in<'a>(&'a self, command: &'a Command) -> Option<&'a Evidence> {
+        if let Command::ApproveTogether { evidence, .. } = command {
+            return Some(evidence);
+        }
+        self.evidence.as_ref()
     }
 }

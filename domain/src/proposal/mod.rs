@@ -210,11 +210,13 @@ impl Answers {
         approvers: &Approvers,
         now: Timestamp,
     ) -> Result<Vec<ProposalEvent>, Refusal> {
+        let is_together = answer.is_together();
         let (SignedAnswer { answer, approver, key, evidence }, program) = answer.into_parts();
         self.check_approver(approver, approvers.lapsed.contains(&approver), now)?;
         let mut events = Vec::new();
         match answer {
             Answer::Approve => {
+                let evidence = (!is_together).then_some(evidence);
                 events.push(Approved { approver, key, evidence, program }.into());
                 let mut people = self.approved_by(approvers);
                 people.insert(approver);

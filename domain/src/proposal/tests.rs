@@ -129,7 +129,7 @@ fn expire(seconds: u64) -> Command {
 
 fn approved(opened: &Opened, n: u128) -> ProposalEvent {
     let (SignedAnswer { key, evidence, .. }, _) = signed(opened, n, Answer::Approve).into_parts();
-    Approved { approver: person(n), key, evidence, program: false }.into()
+    Approved { approver: person(n), key, evidence: Some(evidence), program: false }.into()
 }
 
 fn declined(opened: &Opened, n: u128) -> ProposalEvent {

@@ -85,7 +85,7 @@ impl Claims {
     }
 
     /// Passes `use_tree` a tree for each asset that is owed to anybody, one after the other, because the tree
-    /// of a million clients takes some 500 MB.
+    /// of a million clients takes some 350 MB.
     pub fn build<E: From<TreeError>>(
         &self,
         facts: &EpochFacts,

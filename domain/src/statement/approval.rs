@@ -24,9 +24,7 @@ pub fn approval(
         Answer::Decline => "DECLINE",
     };
     let names = Names { labels: &state.labels, last: opened.last_label };
-    let charter = state.charter.in_force();
-    let is_program = charter.is_ok_and(|charter| charter.is_program(approver));
-    let program = if is_program { " (a program)" } else { "" };
+    let program = program_note(state, approver);
     let mut text = String::from("Strongroom approval statement, version 1\n\n");
     // Writing to a String does not fail.
     let _ = write!(
@@ -59,7 +57,14 @@ pub fn question(state: &State, answers: &Answers) -> String {
     answers.opened.subject.question().text(state, names)
 }
 
-fn asked_by(id: PersonId) -> String {
+/// Returns what follows the approver's id.
+pub(super) fn program_note(state: &State, approver: PersonId) -> &'static str {
+    let charter = state.charter.in_force();
+    let is_program = charter.is_ok_and(|charter| charter.is_program(approver));
+    if is_program { " (a program)" } else { "" }
+}
+
+pub(super) fn asked_by(id: PersonId) -> String {
     if id == PersonId::SERVER {
         return "the server, because one of our wallets runs low".to_owned();
     }
@@ -75,7 +80,7 @@ fn needed_quorums(Quorums(parts): &Quorums) -> String {
     text
 }
 
-fn time_lock(subject: &Subject, delay_s: u64) -> String {
+pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> String {
     let verb = if matches!(subject, Subject::PolicyChange(_)) { "veto" } else { "stop" };
     match delay_s {
         0 => "none: it happens as soon as enough have approved".to_owned(),

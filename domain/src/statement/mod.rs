@@ -7,6 +7,7 @@ mod facts;
 mod founding;
 pub(crate) mod policy;
 mod signer;
+mod together;
 
 pub use approval::{approval, question};
 pub(crate) use approval::{duration, escaped};
@@ -19,6 +20,7 @@ pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, program, reserve_proof,
     spend_proof, visit,
 };
+pub use together::{ListedProposal, approval_together};
 
 use crate::{
     Amount, Asset, Bytes, Head, LogId, PersonId, ProposalId, Refusal, Rule, State, Tokens,
@@ -46,14 +48,20 @@ pub struct SignedAnswer {
 }
 
 /// An answer whose signature was verified, over the proposal's statement and with a key that the
-/// charter lists for this person. Only [`verify_answer`] creates one.
+/// charter lists for this person. Only this module creates one.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Verified {
     signed: SignedAnswer,
     is_program: bool,
+    is_together: bool,
 }
 
 impl Verified {
+    /// Whether the statement was about several proposals.
+    pub(crate) const fn is_together(&self) -> bool {
+        self.is_together
+    }
+
     /// Returns the answer, and whether its approver is a program.
     pub(crate) fn into_parts(self) -> (SignedAnswer, bool) {
         (self.signed, self.is_program)
@@ -101,19 +109,32 @@ pub fn verify_answer(
     answers: &Answers,
     signed: &SignedAnswer,
 ) -> Result<Verified, Refusal> {
-    let SignedAnswer { answer, approver, ref key, ref evidence } = *signed;
+    let text = approval(state, context, answers, signed.answer, signed.approver);
+    verify_statement(state, &text, signed)
+}
+
+/// Verifies an approval of several proposals. `text` is their statement.
+pub(crate) fn verify_together(
+    state: &State,
+    text: &str,
+    signed: &SignedAnswer,
+) -> Result<Verified, Refusal> {
+    Ok(Verified { is_together: true, ..verify_statement(state, text, signed)? })
+}
+
+fn verify_statement(state: &State, text: &str, signed: &SignedAnswer) -> Result<Verified, Refusal> {
+    let SignedAnswer { approver, ref key, ref evidence, .. } = *signed;
     let person =
         state.charter.in_force()?.require_role(approver, crate::charter::Role::Approver)?;
     let Some(key) = person.approval_key(key) else {
         let reason = format!("{key} is not an approval key of {approver}");
         return Rule::ApprovalKeyUnknown.refuse(reason);
     };
-    let text = approval(state, context, answers, answer, approver);
-    if !key.verify(&text, evidence) {
+    if !key.verify(text, evidence) {
         let reason = "this key did not sign this answer to the proposal's present statement";
         return Rule::ApprovalSignature.refuse(reason);
     }
-    Ok(Verified { signed: signed.clone(), is_program: person.program })
+    Ok(Verified { signed: signed.clone(), is_program: person.program, is_together: false })
 }
 
 /// What things were called when a proposal was opened.

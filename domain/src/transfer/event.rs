@@ -1,9 +1,10 @@
 //! The events of a transfer.
 
-use super::Move;
+use super::{BatchPayout, Move};
 use crate::{
     Amount, Bytes, ClientId, Intent, KeyId, PersonId, ProposalId, Rule, SignerId, Timestamp,
-    WalletId, deposit::BlockRef, event::events, policy::PolicyDecision, wallet::OutPoint,
+    TransferId, WalletId, deposit::BlockRef, event::events, policy::PolicyDecision,
+    wallet::OutPoint,
 };
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +36,23 @@ events! {
         pub intent: Intent,
         pub internal: Move,
     }
+
+    /// The server joins approved transfers, so that one transaction pays them.
+    pub struct BatchFormed = "transfer.batch-formed" {
+        /// The amount and the fee cap are the sums of the members'. The accounts are the nil UUID, and the
+        /// destination is the wallet's change address.
+        pub intent: Intent,
+        pub payouts: Vec<BatchPayout>,
+    }
+
+    /// A batch pays the transfer. From now on it gets copies of the batch's events, in which fees are its share,
+    /// and the bytes of transactions are empty.
+    pub struct Batched = "transfer.batched" {
+        pub batch: TransferId,
+    }
+
+    /// No signer has signed its batch or ever will, so the transfer is approved again, and is paid alone.
+    pub struct Unbatched = "transfer.unbatched" {}
 
     /// The policy or compliance refuses the transfer.
     pub struct Refused = "transfer.refused" {

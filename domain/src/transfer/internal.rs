@@ -39,19 +39,7 @@ impl Move {
 impl From<&MoveRequested> for TransferRequest {
     fn from(requested: &MoveRequested) -> Self {
         let MoveRequested { intent, internal } = requested.clone();
-        Self {
-            maker: None,
-            proposal: None,
-            at: None,
-            client: None,
-            cleared_until: None,
-            priced: None,
-            delay_s: 0,
-            approved_at: None,
-            approved_fee_cap: intent.fee_cap,
-            internal: Some(internal),
-            intent,
-        }
+        Self { internal: Some(internal), ..Self::without_maker(intent) }
     }
 }
 

@@ -5,6 +5,7 @@
 //! ends only if every signer that was named promises never to sign it, or by what its chain shows.
 
 mod attempts;
+mod batch;
 mod command;
 mod confirmed;
 mod event;
@@ -14,6 +15,8 @@ mod paid;
 mod request;
 
 pub use attempts::{Attempts, SignedAttempt};
+pub(crate) use batch::fee_shares;
+pub use batch::{BatchPayout, BatchRole, MAX_MEMBERS};
 pub use command::Command;
 pub use confirmed::ConfirmedPayment;
 pub use event::*;
@@ -191,6 +194,10 @@ impl Transfer {
                 let request = TransferRequest::from(requested);
                 Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
             }
+            (Self::Unknown, E::BatchFormed(formed)) => {
+                let request = TransferRequest::from(formed);
+                Self::Approved(Box::new(TransferRequest { approved_at: Some(time), ..request }))
+            }
             (Self::Confirmed(payment), E::Reorganised(reorganised)) => {
                 Self::Broadcast(Box::new(payment.undone_by(reorganised)))
             }
@@ -206,6 +213,10 @@ impl Transfer {
             (Self::AwaitingApproval(_), E::Rejected(_)) => Self::Closed(Closed::Rejected),
             (Self::Approved(mut request), E::FeeCapRaised(raised)) => {
                 request.intent.fee_cap = raised.fee_cap;
+                Self::Approved(request)
+            }
+            (Self::Approved(mut request), E::Batched(batched)) => {
+                request.batch_role = BatchRole::Member(batched.batch);
                 Self::Approved(request)
             }
             (Self::Approved(request), E::AttemptAuthorised(current)) => {
@@ -248,6 +259,10 @@ impl Transfer {
                 Self::Signing(attempts) | Self::Signed(attempts) | Self::Broadcast(attempts),
                 E::Confirmed(confirmed),
             ) => Self::Confirmed(Box::new(ConfirmedPayment::new(*attempts, confirmed.clone()))),
+            (Self::Signing(attempts), E::Unbatched(_)) => {
+                let batch_role = BatchRole::Returned;
+                Self::Approved(Box::new(TransferRequest { batch_role, ..attempts.request }))
+            }
             (_, E::Abandoned(_)) => Self::Closed(Closed::Abandoned),
             // All signers that an attempt named have abstained.
             (Self::Signing(_), E::Failed(failed)) if !failed.abstentions.is_empty() => {

@@ -1,6 +1,8 @@
 //! The request of a transfer, and what has become of it since: its approval and its raised fee cap.
 
-use super::{AttemptAuthorised, Cancelled, Move, Requested, TransferEvent, attempts::check_fee};
+use super::{
+    AttemptAuthorised, BatchRole, Cancelled, Move, Requested, TransferEvent, attempts::check_fee,
+};
 use crate::{
     Amount, ClientId, Intent, PersonId, ProposalId, Refusal, Rule, Timestamp, policy::Valuation,
 };
@@ -29,9 +31,29 @@ pub struct TransferRequest {
     pub approved_fee_cap: Amount,
     /// Set for an internal move.
     pub internal: Option<Move>,
+    #[serde(default, skip_serializing_if = "BatchRole::is_alone")]
+    pub batch_role: BatchRole,
 }
 
 impl TransferRequest {
+    /// Returns a transfer that the server begins by itself, and that nobody approves.
+    pub(super) const fn without_maker(intent: Intent) -> Self {
+        Self {
+            maker: None,
+            proposal: None,
+            at: None,
+            client: None,
+            cleared_until: None,
+            priced: None,
+            delay_s: 0,
+            approved_at: None,
+            approved_fee_cap: intent.fee_cap,
+            internal: None,
+            batch_role: BatchRole::Alone,
+            intent,
+        }
+    }
+
     /// Returns the transfer that an entry with this date requests.
     pub fn requested(requested: &Requested, time: Timestamp) -> Self {
         Self {
@@ -46,6 +68,7 @@ impl TransferRequest {
             approved_at: None,
             approved_fee_cap: requested.intent.fee_cap,
             internal: requested.refills.map(Move::refill),
+            batch_role: BatchRole::Alone,
         }
     }
 

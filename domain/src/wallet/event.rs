@@ -141,8 +141,7 @@ events! {
 }
 
 /// An output of a transaction.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
-#[serde(try_from = "String", into = "String")]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct OutPoint {
     /// Transaction id, 64 lower-case hex digits in the order that nodes print. Copies share the text,
     /// because a wallet can have a million UTXOs.

@@ -247,6 +247,7 @@ mod tests {
             approved_at: None,
             approved_fee_cap: fee_cap,
             internal: None,
+            batch_role: crate::transfer::BatchRole::Alone,
         }
     }
 

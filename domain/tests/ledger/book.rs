@@ -53,7 +53,10 @@ pub(crate) fn entry_with_payload(before: Head, time: Timestamp, payload: &[u8]) 
         prev: before.leaf,
     };
     let leaf = leaf_hash(&entry.encode().unwrap());
-    Recorded::read(&entry, leaf, payload).unwrap()
+    let recorded = Recorded::read(&entry, leaf, payload).unwrap();
+    let streams: Vec<_> = recorded.events.iter().map(|(stream, _)| *stream).collect();
+    assert_eq!(Recorded::streams(payload), Ok(streams));
+    recorded
 }
 
 impl Book {

@@ -28,7 +28,7 @@ use uuid::Uuid;
 
 /// A second client, who has nothing at first.
 const BUYER: ClientId = ClientId(Uuid::from_u128(0x5c));
-const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
+pub(crate) const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
 const BUYER_ETH: AccountId = AccountId(Uuid::from_u128(0x2d));
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
 /// In each account of the first client.

@@ -7,6 +7,7 @@ use std::{iter, sync::OnceLock};
 use strongroom_domain::{
     Command, Event, ProposalId, Recorded, Stream, Timestamp,
     audit::{Audited, Violation},
+    charter::NEWEST_EDITION,
     decide,
 };
 use uuid::Uuid;
@@ -176,7 +177,8 @@ fn other_events(events: &[(Stream, Event)]) -> Vec<Vec<(Stream, Event)>> {
         let fields = serde_json::from_slice(&event.encode().unwrap()).unwrap();
         for (path, changed) in changes(&fields, "") {
             // Nobody can even read an entry with a later edition, as a test in `golden.rs` shows.
-            if path.ends_with("edition") && changed["charter"]["edition"].as_u64() > Some(1) {
+            let edition = changed["charter"]["edition"].as_u64();
+            if path.ends_with("edition") && edition > Some(NEWEST_EDITION.into()) {
                 continue;
             }
             let changed = Event::decode(event.kind(), changed.to_string().as_bytes());

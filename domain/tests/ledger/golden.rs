@@ -152,6 +152,7 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
     let books = vec![
+        crate::together::approved(),
         crate::bookings::traded(),
         crate::orders::paid_to_new_address(),
         crate::observers::paid_to_own_address(),
@@ -180,7 +181,9 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
         crate::ceremony::proven(),
         stopped_and_released(),
     ];
-    let mut histories: Vec<_> = books.into_iter().map(|book| book.history).collect();
+    // It comes first, so that the golden files of older events don't come from it.
+    let books = [crate::batches::everything()].into_iter().chain(books);
+    let mut histories: Vec<_> = books.map(|book| book.history).collect();
     histories.push(crate::stuck::history());
     histories.extend([book, failing, resumed].map(|book| book.history));
     histories

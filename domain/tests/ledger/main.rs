@@ -13,6 +13,7 @@
 mod attempt;
 mod audit;
 mod backups;
+mod batches;
 mod book;
 mod bookings;
 mod cancellations;
@@ -58,6 +59,7 @@ mod statements;
 mod stuck;
 mod subjects;
 mod tiers;
+mod together;
 mod tokens;
 mod travel;
 mod upkeep;

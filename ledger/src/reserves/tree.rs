@@ -8,7 +8,7 @@
 use std::{cmp::Ordering, marker::PhantomData};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
-use merkle_cbt::{CBMT, MerkleProof, MerkleTree, merkle_tree::Merge};
+use merkle_cbt::{CBMT, MerkleProof, merkle_tree::Merge};
 use sha2::{Digest as _, Sha256};
 use uuid::Uuid;
 
@@ -21,14 +21,20 @@ use super::{
 };
 use crate::Digest;
 
-/// Bytes of a sibling in a path: its sum (16) and its hash (32).
-const SIBLING_BYTES: usize = 48;
+const SUM_BYTES: usize = 16;
+/// Bytes of a sibling in a path: its sum and its hash.
+const SIBLING_BYTES: usize = SUM_BYTES + 32;
 /// The same in base64, which has no padding.
 const SIBLING_TEXT_BYTES: usize = 64;
-/// From this height on, 256 leaves have the same path, so it is encoded once for all of them.
-const SUBTREE_HEIGHT: usize = 8;
+/// From this height on, 64 leaves have the same path, so it is encoded once for all of them.
+const SUBTREE_HEIGHT: usize = 6;
+/// The leaves of so many clients are written or read in one loop. They are at random places in memory, and the processor
+/// waits for many of these at once only if it has nothing else to do in between.
+const CLIENTS_PER_BATCH: usize = 32;
 /// The greatest depth, because `merkle-cbt` numbers nodes with 32 bits.
 const MAX_DEPTH: u8 = 30;
+
+type SiblingBytes = [u8; SIBLING_BYTES];
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum TreeError {
@@ -63,10 +69,9 @@ struct Summing<'h>(PhantomData<&'h ()>);
 /// The tree of all claims in one asset.
 pub struct SumTree<'h> {
     hashes: &'h TreeHashes,
-    /// The nodes up to height 8 in base64, a text for each 256 leaves.
-    subtrees: Vec<String>,
-    /// The nodes above. Its leaves are the roots of the subtrees.
-    top: MerkleTree<Node<'h>, Summing<'h>>,
+    root: Node<'h>,
+    /// The root is node 1, and node `n` has the children `2n` and `2n + 1`. So the second half has the leaves.
+    nodes: Vec<SiblingBytes>,
     claims: &'h [(Uuid, u128)],
     /// In the order of the claims.
     leaves: Vec<ClientLeaves>,
@@ -112,6 +117,13 @@ impl TreeHashes {
         Node { hashes: Some(self), height: 0, sum: amount, hash }
     }
 
+    /// Reads what [`Node::to_bytes`] wrote.
+    fn node_from_bytes(&self, height: u8, bytes: &SiblingBytes) -> Node<'_> {
+        let sum = bytes.first_chunk().copied().map_or(0, u128::from_be_bytes);
+        let hash = bytes.last_chunk().copied().unwrap_or_default();
+        Node { hashes: Some(self), height, sum, hash }
+    }
+
     /// Computes the root from a leaf and its path. `None` if the path does not fit this tree, or if
     /// a sum overflows.
     pub(super) fn root_from_leaf(
@@ -125,13 +137,9 @@ impl TreeHashes {
         if self.depth > MAX_DEPTH || chunk.slot >= leaves || path.len() != length {
             return None;
         }
-        let sibling = |(height, bytes): (u8, &[u8])| {
-            let (sum, hash) = bytes.split_at_checked(16)?;
-            let sum = u128::from_be_bytes(sum.try_into().ok()?);
-            Some(Node { hashes: Some(self), height, sum, hash: hash.try_into().ok()? })
-        };
-        let siblings = (0..).zip(path.chunks_exact(SIBLING_BYTES)).map(sibling);
-        let siblings: Vec<Node<'_>> = siblings.collect::<Option<_>>()?;
+        let siblings = (0..).zip(path.as_chunks().0);
+        let siblings =
+            siblings.map(|(height, bytes)| self.node_from_bytes(height, bytes)).collect();
         // The leaf's place decides on which side each sibling is.
         let index = leaves.checked_sub(1)?.checked_add(chunk.slot)?;
         let proof = MerkleProof::<Node<'_>, Summing<'_>>::new(vec![index], siblings);
@@ -178,6 +186,17 @@ impl PartialEq for Node<'_> {
 
 impl Eq for Node<'_> {}
 
+impl Node<'_> {
+    /// The node as a sibling in a path.
+    fn to_bytes(self) -> SiblingBytes {
+        let mut bytes = [0; SIBLING_BYTES];
+        let (sum, hash) = bytes.split_at_mut(SUM_BYTES);
+        sum.copy_from_slice(&self.sum.to_be_bytes());
+        hash.copy_from_slice(&self.hash);
+        bytes
+    }
+}
+
 impl<'h> SumTree<'h> {
     /// Builds the tree. `claims` has each client once with the amount owed, sorted by client.
     pub fn build(
@@ -185,107 +204,157 @@ impl<'h> SumTree<'h> {
         secret: &[u8; 32],
         claims: &'h [(Uuid, u128)],
     ) -> Result<Self, TreeError> {
-        let keys = TreeKeys::new(secret, &hashes.parameters);
-        let (order, slots) = sort_leaves(&keys, claims);
         let width = 1_usize << hashes.depth;
-        if order.len() > width {
+        let used_slots = claims.len() * usize::from(CHUNKS);
+        if used_slots > width {
             return Err(TreeError::TooMany);
         }
-        let mut leaves = Vec::with_capacity(claims.len());
-        let mut nodes = Vec::with_capacity(order.len());
-        for ((client, owed), slots) in claims.iter().zip(slots) {
-            let key = keys.client(*client);
-            let amounts = key.split(*owed);
-            for ((number, amount), slot) in (0..).zip(amounts).zip(slots) {
-                let commitment = key.commitment(*client, number, amount);
-                nodes.push(hashes.leaf(slot, amount, &commitment));
-            }
-            leaves.push(ClientLeaves { key: key.bytes, amounts, slots });
-        }
-        // Sorts the nodes only now, because hashing would wait for each write to a random place.
-        let mut sorted: Vec<Node<'_>> = Vec::with_capacity(width);
-        sorted.extend(order.iter().filter_map(|(_, chunk)| nodes.get(*chunk)));
+        let mut nodes = vec![[0; SIBLING_BYTES]; 2 * width];
+        let keys = TreeKeys::new(secret, &hashes.parameters);
+        let leaves = hash_claims(hashes, &keys, claims, &mut nodes);
         // The tree must be full, so empty leaves fill the rest.
-        let padding = (0..).take(width).skip(order.len());
-        sorted.extend(padding.map(|slot| hashes.leaf(slot, 0, &[0; 32])));
-        // Frees this memory before the tree needs more.
-        drop((order, nodes));
-        let tree = CBMT::<Node<'h>, Summing<'h>>::build_merkle_tree;
-        let subtrees = sorted.chunks(1 << SUBTREE_HEIGHT).map(tree);
-        let (subtrees, roots): (Vec<_>, Vec<_>) =
-            subtrees.map(|tree| (encode_nodes(tree.nodes()), tree.root())).unzip();
-        let top = tree(&roots);
-        if top.root().hashes.is_none() {
-            return Err(TreeError::Overflow);
+        for (slot, node) in (0..).zip(nodes.iter_mut().skip(width)).skip(used_slots) {
+            *node = hashes.leaf(slot, 0, &[0; 32]).to_bytes();
         }
-        Ok(Self { hashes, subtrees, top, claims, leaves })
+        let root = hash_inner_nodes(hashes, &mut nodes)?;
+        Ok(Self { hashes, root, nodes, claims, leaves })
     }
 
     pub fn root(&self) -> AssetRoot {
-        let root = self.top.root();
         let hashes = self.hashes;
         AssetRoot {
             asset: hashes.asset.clone(),
             decimals: hashes.decimals,
             depth: hashes.depth,
-            owed: root.sum,
-            root: Digest(root.hash),
+            owed: self.root.sum,
+            root: Digest(self.root.hash),
         }
     }
 
     /// Each client with their proof, in the order of the claims.
     pub fn proofs(&self) -> impl Iterator<Item = (Uuid, Claim)> {
-        let top = encode_nodes(self.top.nodes());
-        // The end of each path, from a subtree's root to the root of the tree.
-        let ends = (0..).map(|subtree| siblings_to_root(&top, subtree, ""));
-        let subtrees: Vec<_> = self.subtrees.iter().zip(ends).collect();
-        let chunk = move |(amount, slot): (u128, u32)| {
-            let leaf = usize::try_from(slot).unwrap_or(usize::MAX);
-            let subtree = subtrees.get(leaf >> SUBTREE_HEIGHT);
-            let path = subtree
-                .map(|(nodes, end)| siblings_to_root(nodes, leaf % (1 << SUBTREE_HEIGHT), end));
-            Chunk { slot, amount, path: path.unwrap_or_default() }
-        };
+        let mut paths = self.paths();
         self.claims.iter().zip(&self.leaves).map(move |((client, owed), leaves)| {
+            let chunk =
+                |(amount, slot)| Chunk { slot, amount, path: paths.next().unwrap_or_default() };
             let claim = Claim {
                 asset: self.hashes.asset.clone(),
                 amount: *owed,
                 key: Digest(leaves.key),
-                chunks: leaves.amounts.into_iter().zip(leaves.slots).map(&chunk).collect(),
+                chunks: leaves.amounts.into_iter().zip(leaves.slots).map(chunk).collect(),
             };
             (*client, claim)
         })
     }
-}
 
-/// Encodes a tree's nodes as siblings in paths. They come level by level, starting at the root.
-fn encode_nodes(nodes: &[Node<'_>]) -> String {
-    let mut bytes = Vec::with_capacity(nodes.len() * SIBLING_BYTES);
-    for node in nodes {
-        bytes.extend_from_slice(&node.sum.to_be_bytes());
-        bytes.extend_from_slice(&node.hash);
+    /// The path of each leaf in base64, in the order of the claims.
+    fn paths(&self) -> impl Iterator<Item = String> {
+        let width = self.nodes.len() / 2;
+        let height = SUBTREE_HEIGHT.min(self.hashes.depth.into());
+        let subtrees = width >> height;
+        // The end of each path, from a subtree's root to the root of the tree.
+        let encode_end = |root| {
+            let siblings = self.siblings(&[root], usize::from(self.hashes.depth) - height);
+            STANDARD.encode(siblings.as_flattened())
+        };
+        let ends: Vec<String> = (subtrees..2 * subtrees).map(encode_end).collect();
+        self.leaves.chunks(CLIENTS_PER_BATCH).flat_map(move |batch| {
+            let slots = batch.iter().flat_map(|leaves| leaves.slots);
+            let leaves: Vec<usize> = slots.map(|slot| width + to_index(slot)).collect();
+            let siblings = self.siblings(&leaves, height);
+            let path = |(leaf, siblings): (&usize, &[SiblingBytes])| {
+                let end = ends.get((leaf >> height) - subtrees).map_or("", String::as_str);
+                let mut path = String::with_capacity(height * SIBLING_TEXT_BYTES + end.len());
+                STANDARD.encode_string(siblings.as_flattened(), &mut path);
+                path + end
+            };
+            leaves.iter().zip(siblings.chunks(height)).map(path).collect::<Vec<_>>()
+        })
     }
-    STANDARD.encode(bytes)
-}
 
-/// The siblings on the way from a leaf to the root of its tree, and then `end`.
-fn siblings_to_root(nodes: &str, leaf: usize, end: &str) -> String {
-    let mut path = String::with_capacity(SUBTREE_HEIGHT * SIBLING_TEXT_BYTES + end.len());
-    // Node `n` has the children `2n + 1` and `2n + 2`, and the root is node 0.
-    let mut node = nodes.len() / SIBLING_TEXT_BYTES / 2 + leaf;
-    while node > 0 {
-        let sibling = if node % 2 == 1 { node + 1 } else { node - 1 };
-        path.extend(nodes.get(sibling * SIBLING_TEXT_BYTES..(sibling + 1) * SIBLING_TEXT_BYTES));
-        node = (node - 1) / 2;
+    /// For each of `nodes`, the first `count` siblings on its way to the root.
+    fn siblings(&self, nodes: &[usize], count: usize) -> Vec<SiblingBytes> {
+        let mut siblings = Vec::with_capacity(nodes.len() * count);
+        for node in nodes {
+            for step in 0..count {
+                if let Some(sibling) = self.nodes.get((node >> step) ^ 1) {
+                    siblings.push(*sibling);
+                }
+            }
+        }
+        siblings
     }
-    path + end
 }
 
-/// Sorts all leaves by their random numbers. Returns each leaf's number and its index before
-/// sorting, and then the slots of each client's leaves.
-fn sort_leaves(keys: &TreeKeys, claims: &[(Uuid, u128)]) -> (Vec<(u64, usize)>, Vec<[u32; 2]>) {
-    let sort_numbers = claims.iter().flat_map(|(client, _)| keys.sort_numbers(*client));
-    let mut order: Vec<(u64, usize)> = sort_numbers.zip(0..).collect();
+fn to_index(slot: u32) -> usize {
+    usize::try_from(slot).unwrap_or(usize::MAX)
+}
+
+/// Computes the two leaves of each client, and puts them at their slots in the second half of `nodes`.
+fn hash_claims(
+    hashes: &TreeHashes,
+    keys: &TreeKeys,
+    claims: &[(Uuid, u128)],
+    nodes: &mut [SiblingBytes],
+) -> Vec<ClientLeaves> {
+    let width = nodes.len() / 2;
+    let slots = sort_leaves(keys, claims);
+    let mut leaves = Vec::with_capacity(claims.len());
+    let mut batch = Vec::new();
+    for (claims, slots) in claims.chunks(CLIENTS_PER_BATCH).zip(slots.chunks(CLIENTS_PER_BATCH)) {
+        for ((client, owed), slots) in claims.iter().zip(slots) {
+            let key = keys.client(*client);
+            let amounts = key.split(*owed);
+            for ((number, amount), slot) in (0..).zip(amounts).zip(*slots) {
+                let commitment = key.commitment(*client, number, amount);
+                batch.push(hashes.leaf(slot, amount, &commitment).to_bytes());
+            }
+            leaves.push(ClientLeaves { key: key.bytes, amounts, slots: *slots });
+        }
+        for (leaf, slot) in batch.drain(..).zip(slots.as_flattened()) {
+            if let Some(node) = nodes.get_mut(width + to_index(*slot)) {
+                *node = leaf;
+            }
+        }
+    }
+    leaves
+}
+
+/// Computes the first half of `nodes` from the leaves in the second, and returns the root. `merkle-cbt` gets one subtree at
+/// a time and then their roots, because it copies all that it gets.
+fn hash_inner_nodes<'h>(
+    hashes: &'h TreeHashes,
+    nodes: &mut [SiblingBytes],
+) -> Result<Node<'h>, TreeError> {
+    let (inner, leaves) = nodes.split_at_mut(nodes.len() / 2);
+    // Builds the tree above `children`, and stores it with its root as node `root`.
+    let mut build = |children: &[Node<'h>], root: usize| {
+        let tree = CBMT::<Node<'h>, Summing<'h>>::build_merkle_tree(children);
+        // In each level, the subtrees before this one move its nodes to the right. `merkle-cbt` counts from 0.
+        for (number, node) in (1..children.len()).zip(tree.nodes()) {
+            if let Some(stored) = inner.get_mut(number + ((root - 1) << number.ilog2())) {
+                *stored = node.to_bytes();
+            }
+        }
+        tree.root()
+    };
+    let subtrees = leaves.chunks(1 << SUBTREE_HEIGHT);
+    let roots = (subtrees.len()..).zip(subtrees).map(|(root, leaves)| {
+        build(&leaves.iter().map(|leaf| hashes.node_from_bytes(0, leaf)).collect::<Vec<_>>(), root)
+    });
+    let roots: Vec<_> = roots.collect();
+    let root = build(&roots, 1);
+    root.hashes.map(|_| root).ok_or(TreeError::Overflow)
+}
+
+/// Sorts all leaves by their random numbers, and returns the slots of each client's leaves.
+fn sort_leaves(keys: &TreeKeys, claims: &[(Uuid, u128)]) -> Vec<[u32; 2]> {
+    let mut order = Vec::with_capacity(claims.len() * usize::from(CHUNKS));
+    for (client, _) in claims {
+        for number in keys.sort_numbers(*client) {
+            order.push((number, order.len()));
+        }
+    }
     order.sort_unstable();
     let mut slots = vec![[0; 2]; claims.len()];
     for (slot, (_, chunk)) in (0..).zip(&order) {
@@ -293,5 +362,5 @@ fn sort_leaves(keys: &TreeKeys, claims: &[(Uuid, u128)]) -> (Vec<(u64, usize)>, 
             *place = slot;
         }
     }
-    (order, slots)
+    slots
 }

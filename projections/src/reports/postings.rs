@@ -2,7 +2,8 @@
 
 use crate::{
     ACCOUNTS, Column, Filter, FoldError, LoggedEvent, Lookup, Owner, Page, QueryError, Report, Row,
-    Rows, TRANSFERS, View, report::stored_number,
+    Rows, TRANSFERS, View,
+    report::{joined, stored_number},
 };
 use rusqlite::types::Value as Cell;
 use serde_json::{Value, json};
@@ -78,15 +79,12 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     let account = rows.of_report(&ACCOUNTS).get(&[&id])?;
     let overflow = || FoldError::Misfit(format!("account {id} moves more than 2^128 base units"));
     let Turnover { received, paid, fee } = Turnover::add_up(entries).ok_or_else(overflow)?;
-    let mut row = json!({
+    let row = json!({
         "number": happened.number, "account": id, "asset": account.get("asset"), "time": happened.time,
         "received": received, "paid": paid, "fee": fee,
         "balance": account.get("total"), "shortfall": account.get("shortfall"),
     });
-    if let (Value::Object(columns), Value::Object(cause)) = (&mut row, cause) {
-        columns.extend(cause);
-    }
-    rows.insert(row)
+    rows.insert(joined(row, cause))
 }
 
 fn has_purpose(entries: &[JournalEntry], purpose: Purpose) -> bool {

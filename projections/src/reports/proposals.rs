@@ -3,11 +3,12 @@
 use super::prices::{CURRENCY, VALUE};
 use crate::{
     ACCOUNTS, CLIENTS, Column, FoldError, LoggedEvent, Lookup, Report, Rows, TRANSFERS, WALLETS,
+    report::joined,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    Amount, Bytes, Event, PersonId, Stream,
+    Amount, Bytes, Command, Event, PersonId, Stream,
     proposal::{Approved, Booking, Declined, ProposalEvent as E, Subject},
 };
 
@@ -126,6 +127,11 @@ pub static ANSWERS: Report = Report {
             "e5564300c360ac729086e2cc806e828a84877f1eb8e5d974d873e065224901555fb8821590a33bac",
             "The person's signature, in hex.",
         ),
+        Column::integer(
+            "signed_together",
+            "How many proposals the signed text lists, if the person approved several together.",
+        )
+        .optional(),
     ],
     fold: fold_answer,
 };
@@ -140,16 +146,16 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     match event {
         E::Opened(opened) => {
-            rows.insert(json!({
-            "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
-            "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
-            "booking": booking_size(rows, &opened.subject)?,
-            "policy_version": opened.policy_version,
-            "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
-            "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
-            "state": "open", "changed_at": happened.time,
-        }))?;
-            rows.update(&[&id], subject_columns(rows, &opened.subject)?)
+            let row = json!({
+                "proposal": id, "leaf": happened.head.leaf, "opened_at": happened.time,
+                "kind": opened.subject.name(), "subject": shortened(&opened.subject), "maker": opened.maker,
+                "booking": booking_size(rows, &opened.subject)?,
+                "policy_version": opened.policy_version,
+                "approvals_needed": opened.quorums.approvals(), "group": opened.quorums.people(),
+                "quorums": opened.quorums, "delay_s": opened.delay_s, "expires_at": opened.expires_at,
+                "state": "open", "changed_at": happened.time,
+            });
+            rows.insert(joined(row, subject_columns(rows, &opened.subject)?))
         }
         E::Approved(_) | E::Declined(_) => Ok(()),
         E::QuorumReached(_) => close("approved", Value::Null),
@@ -212,14 +218,24 @@ fn fold_answer(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
     let (Stream::Proposal(id), Event::Proposal(event)) = (happened.stream, happened.event) else {
         return Ok(());
     };
-    let insert =
-        |answer: &str, approver: PersonId, program: bool, key: &Bytes, signature: &Bytes| {
-            rows.insert(json!({
+    let signed_together = if let Command::ApproveTogether { proposals, .. } = happened.command {
+        Some(proposals.len())
+    } else {
+        None
+    };
+    let insert = |answer: &str,
+                  approver: PersonId,
+                  program: bool,
+                  key: &Bytes,
+                  signature: &Bytes| {
+        rows.insert(json!({
             "proposal": id, "answered_at": happened.time, "answer": answer, "approver": approver,
-            "program": program, "key": key, "signature": signature,
+            "program": program, "key": key, "signature": signature, "signed_together": signed_together,
         }))
-        };
-    if let E::Approved(Approved { approver, program, key, evidence, .. }) = event {
+    };
+    if let E::Approved(approved @ Approved { approver, program, key, .. }) = event {
+        let unsigned = || FoldError::Misfit("an approval has no signature".to_owned());
+        let evidence = approved.evidence_in(happened.command).ok_or_else(unsigned)?;
         insert("approve", *approver, *program, key, evidence.signature())
     } else if let E::Declined(Declined { approver, program, key, evidence, .. }) = event {
         insert("decline", *approver, *program, key, evidence.signature())

@@ -2,7 +2,9 @@
 //! is a transfer's id, and `txid` the id of one of its transactions on the blockchain.
 
 use super::prices::{CURRENCY, VALUE, valuation, value_columns};
-use crate::{ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS};
+use crate::{
+    ACCOUNTS, Column, FoldError, LoggedEvent, Lookup, Owner, Report, Rows, WALLETS, report::joined,
+};
 use serde_json::{Value, json};
 use strongroom_domain::{
     Amount, Bytes, Event, Intent, Stream,
@@ -10,8 +12,8 @@ use strongroom_domain::{
     policy::Valuation,
     proposal::{ProposalEvent, ProposedTransfer, Subject},
     transfer::{
-        Abandoned, AttemptAuthorised, Confirmed, Requested, ReturnAuthorised, ReturnPurpose,
-        TransferEvent as E,
+        Abandoned, AttemptAuthorised, BatchFormed, Confirmed, Requested, ReturnAuthorised,
+        ReturnPurpose, TransferEvent as E,
     },
 };
 
@@ -83,7 +85,7 @@ pub static TRANSFERS: Report = Report {
             "decision",
             r#"{"verdicts":[{"rule":"amount-tier","passed":true}]}"#,
             "The result of each rule of the policy. Of a move between our wallets' addresses: to which wallet \
-             it goes, and the proposal that gave the other one up.",
+             it goes, and the proposal that gave the other one up. Of a batch: its members.",
         ),
         Column::integer("delay_s", "How many seconds the transfer waits after its approval."),
         Column::time("approved_at", "When the transfer was approved.").optional(),
@@ -128,7 +130,13 @@ pub static TRANSFERS: Report = Report {
         Column::hash("block_hash", "That block's hash.")
         .optional(),
         Column::amount("paid", "How much arrived.").optional(),
-        Column::amount("fee", "How much the network took.").optional(),
+        Column::amount("fee", "How much the network took. In a batch, the transfer's share.").optional(),
+        Column::id(
+            "batch",
+            "The transfer whose transactions pay this one together with others. A batch names itself. It has no \
+             client, and its amounts are the sums of its members'.",
+        )
+        .optional(),
     ],
     fold,
 };
@@ -150,11 +158,20 @@ pub static ATTEMPTS: Report = Report {
             "`payment`: pays the destination. `cancellation`: makes the payment impossible. \
              `child`: pays the network more, so that the payment gets into a block.",
         ),
-        Column::text("unsigned", "70736274ff01", "The transaction without signatures, in hex."),
+        Column::text(
+            "unsigned",
+            "70736274ff01",
+            "The transaction without signatures, in hex. Empty if only the transfer's batch has it.",
+        ),
         Column::amount("fee", "The most that the network takes for the attempt."),
         Column::id("key", "The key that signs."),
         Column::ids("signers", "The signers that are asked to sign."),
-        Column::text("raw", "02000000000101", "The signed transaction, in hex.").optional(),
+        Column::text(
+            "raw",
+            "02000000000101",
+            "The signed transaction, in hex. Empty if only the transfer's batch has it.",
+        )
+        .optional(),
         Column::hash("txid", "The signed transaction's id on the blockchain.")
             .filterable()
             .optional(),
@@ -212,8 +229,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
     };
     let set = |changes: Value| rows.update(&[&id], changes);
     let set_state = |state: &str, changes: Value| {
-        set(changes)?;
-        set(json!({ "state": state, "changed_at": happened.time }))
+        set(joined(changes, json!({ "state": state, "changed_at": happened.time })))
     };
     match event {
         E::Requested(requested) => insert_payment(rows, happened, requested),
@@ -223,9 +239,14 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
                 json!({ "to": requested.internal.to, "rotation": requested.internal.rotation });
             let intent = &requested.intent;
             let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
-            insert(rows, happened, intent, &decision, priced.as_ref())?;
-            set_state("approved", json!({ "approved_at": happened.time }))
+            let own_columns = json!({
+                "decision": decision, "delay_s": 0, "state": "approved", "approved_at": happened.time,
+            });
+            rows.insert(joined(common_columns(happened, intent, priced.as_ref()), own_columns))
         }
+        E::BatchFormed(formed) => insert_batch(rows, happened, formed),
+        E::Batched(batched) => set(json!({ "batch": batched.batch })),
+        E::Unbatched(_) => set_state("approved", json!({ "batch": null, "attempt": null })),
         E::Cleared(_) => set_state("awaiting-approval", json!({})),
         E::Approved(_) => set_state("approved", json!({ "approved_at": happened.time })),
         E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
@@ -275,33 +296,44 @@ fn insert_payment(
     requested: &Requested,
 ) -> Result<(), FoldError> {
     let Requested { intent, maker, decision, .. } = requested;
-    insert(rows, happened, intent, &json!(decision), decision.priced.as_ref())?;
     let state = if requested.cleared_until.is_some() { "checking" } else { "awaiting-approval" };
-    let changes = json!({
+    let own_columns = json!({
         "client": requested.client, "proposal": requested.proposal, "maker": maker,
-        "delay_s": decision.delay_s, "state": state,
+        "decision": decision, "delay_s": decision.delay_s, "state": state,
     });
-    rows.update(&[&intent.transfer], changes)
+    rows.insert(joined(common_columns(happened, intent, decision.priced.as_ref()), own_columns))
 }
 
-/// Adds the columns that a payment and a move between our wallets have in common.
-fn insert(
+/// A batch has no value of its own, because that of its members would count twice.
+fn insert_batch(
     rows: &Rows<'_>,
     happened: &LoggedEvent<'_>,
-    intent: &Intent,
-    decision: &Value,
-    priced: Option<&Valuation>,
+    formed: &BatchFormed,
 ) -> Result<(), FoldError> {
-    rows.insert(json!({
+    let intent = &formed.intent;
+    let members: Vec<_> = formed.payouts.iter().map(|payout| payout.transfer).collect();
+    let own_columns = json!({
+        "batch": intent.transfer, "decision": { "members": members }, "delay_s": 0,
+        "state": "approved", "approved_at": happened.time,
+    });
+    rows.insert(joined(common_columns(happened, intent, None), own_columns))
+}
+
+/// The columns that a payment and a move between our wallets have in common.
+fn common_columns(
+    happened: &LoggedEvent<'_>,
+    intent: &Intent,
+    priced: Option<&Valuation>,
+) -> Value {
+    let columns = json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
-        "fee_cap": intent.fee_cap, "decision": decision, "delay_s": 0, "state": "approved",
-        "changed_at": happened.time,
-    }))?;
-    rows.update(&[&intent.transfer], value_columns(priced))
+        "fee_cap": intent.fee_cap, "changed_at": happened.time,
+    });
+    joined(columns, value_columns(priced))
 }
 
 /// The columns about the attempt that is in a block.
@@ -342,6 +374,10 @@ fn fold_attempt(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldE
         add_signed(attempt.attempt, &attempt.raw, &attempt.transaction)
     } else if let E::AttemptBroadcast(broadcast) = event {
         rows.update(&[&id, &broadcast.attempt], json!({ "broadcast_at": happened.time }))
+    } else if let E::Unbatched(_) = event {
+        // These were copies of its batch's attempts. Its own begin with the number 1 again.
+        rows.db().execute("DELETE FROM attempts WHERE [transaction] = ?1", [id.to_string()])?;
+        Ok(())
     } else {
         Ok(())
     }

@@ -1,6 +1,7 @@
 //! The reports are the same for any size of batches, and after any interruption.
 
 use crate::histories::{history, house};
+use crate::world::{LTC, World};
 use proptest::prelude::*;
 use rusqlite::{Connection, types::Value};
 use std::collections::BTreeMap;
@@ -10,13 +11,14 @@ use std::time::Duration;
 use strongroom_domain::{AccountId, Amount, DepositId, ProposalId, TransferId, statement::Answer};
 use strongroom_projections::{
     ACCOUNTS, DEPOSITS, ENTRIES, Filter, HOLDS, OpenError, POSTINGS, PROPOSALS, Page, Projections,
-    QueryError, ReadOnly, TRANSFERS, View,
+    QueryError, ReadOnly, RunError, TRANSFERS, View,
 };
 use strongroom_store::ledger::{Digest, Tile};
 use strongroom_store::{
     BoxFuture, Head, Position, ReadError, ReadLog, Record, StoredOutcome, Subscription,
 };
 use tokio::sync::watch;
+use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 /// The first entries of a log, in small pages.
@@ -273,6 +275,111 @@ async fn a_reader_that_waits_for_an_entry_sees_it() {
     let behind = projections.wait_for(head + 1, Instant::now()).await.unwrap_err();
     assert_eq!((behind.wanted, behind.reached), (head + 1, head));
     running.abort();
+}
+
+/// A log and its read model, in a test whose clock stands still while there is work.
+struct FollowedLog {
+    world: World,
+    projections: Projections,
+    running: JoinHandle<Result<(), RunError>>,
+}
+
+impl FollowedLog {
+    /// Returns when all entries so far are committed.
+    async fn start(path: &Path) -> Self {
+        let world = house().await;
+        let projections = Projections::open(path).unwrap();
+        let follower = projections.clone();
+        let log = world.reader();
+        let running = tokio::spawn(async move { follower.run(log).await });
+        projections.wait_for(world.state.head.position.get(), without_pause()).await.unwrap();
+        Self { world, projections, running }
+    }
+
+    /// Appends an entry with a deposit, and returns the filter that finds its row.
+    async fn deposit(&mut self, number: u8) -> Filter {
+        self.world.see(LTC, number, 5).await.unwrap();
+        Filter::equals("deposit", World::deposit_id(LTC, number))
+    }
+
+    fn log_end(&self) -> u64 {
+        self.world.state.head.position.get()
+    }
+
+    fn committed(&self) -> u64 {
+        self.projections.view(|view| Ok(view.head()?.position.get())).unwrap()
+    }
+}
+
+/// A deadline that is missed if the read model sleeps.
+fn without_pause() -> Instant {
+    Instant::now() + Duration::from_millis(1)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_new_row_is_found_without_a_pause_or_a_commit() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut model = FollowedLog::start(&directory.path().join("read.db")).await;
+    let before = model.log_end();
+    for number in 0..5 {
+        let deposit = model.deposit(number).await;
+        model.projections.wait_until_applied(model.log_end(), without_pause()).await.unwrap();
+        let row = model.projections.find_applied(&DEPOSITS, &deposit).await.unwrap();
+        assert_eq!(row.unwrap().position(), model.log_end());
+    }
+    assert_eq!(model.committed(), before);
+    model.projections.wait_for(model.log_end(), without_pause()).await.unwrap();
+    assert_eq!(model.committed(), model.log_end());
+}
+
+#[tokio::test(start_paused = true)]
+async fn entries_are_committed_although_nobody_waits() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut model = FollowedLog::start(&directory.path().join("read.db")).await;
+    let before = model.log_end();
+    // The log never pauses for long enough to count as idle.
+    for number in 0..150 {
+        model.deposit(number).await;
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+    assert!(before < model.committed() && model.committed() < model.log_end());
+    tokio::time::sleep(Duration::from_mins(1)).await;
+    assert_eq!(model.committed(), model.log_end());
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_was_not_committed_is_applied_after_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("read.db");
+    let mut model = FollowedLog::start(&path).await;
+    let before = model.world.state.head;
+    let deposit = model.deposit(0).await;
+    let end = model.log_end();
+    let FollowedLog { world, projections, running } = model;
+    projections.wait_until_applied(end, without_pause()).await.unwrap();
+    running.abort();
+    running.await.unwrap_err();
+    drop(projections);
+
+    let projections = Projections::open(&path).unwrap();
+    assert_eq!(projections.head(), before);
+    projections.run(shown(world.reader(), end, 100).await).await.unwrap();
+    assert!(projections.view(|view| view.find(&DEPOSITS, &deposit)).unwrap().is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn nobody_sees_a_part_of_an_entry_that_failed() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("read.db");
+    let mut model = FollowedLog::start(&path).await;
+    // The entry gets its row in `entries` before the report of deposits fails.
+    Connection::open(&path).unwrap().execute_batch("DROP TABLE deposits").unwrap();
+    let before = tables(&path);
+    model.deposit(0).await;
+    assert!(matches!(model.running.await.unwrap(), Err(RunError::Database(_))));
+    let entry = model.projections.find_applied(&ENTRIES, &Filter::default()).await;
+    assert!(matches!(entry, Err(QueryError::Closed)));
+    assert_eq!(tables(&path), before);
 }
 
 #[tokio::test]

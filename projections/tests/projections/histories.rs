@@ -201,7 +201,7 @@ async fn officer(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
 
 /// Events that these histories don't have: about stuck payments, sweeps, cosigners, compliance and supervisors.
 /// `domain`'s histories and the tests with real nodes (`tests/`) have them.
-const ONLY_ELSEWHERE: [&str; 14] = [
+const ONLY_ELSEWHERE: [&str; 17] = [
     "transfer.cleared",
     "deposit.matured",
     "deposit.withheld",
@@ -213,6 +213,9 @@ const ONLY_ELSEWHERE: [&str; 14] = [
     "transfer.abandoned",
     "transfer.lapsed",
     "account.hold-raised",
+    "transfer.batch-formed",
+    "transfer.batched",
+    "transfer.unbatched",
     "transfer.move-requested",
     "transfer.partially-signed",
     "transfer.attempt-found",

@@ -3,12 +3,16 @@
 use crate::{
     histories::house,
     questions::{read_model, row, rows},
-    world::{CLIENT, LTC, ORDER, World, question, transfer},
+    world::{CLIENT, LTC, ORDER, World, question, signer, transfer},
 };
 use serde_json::{Value, json};
-use strongroom_domain::{Bytes, Command, statement::Answer, transfer::AttemptSigned};
+use strongroom_domain::{
+    Amount, Bytes, Command,
+    statement::Answer,
+    transfer::{AttemptAuthorised, AttemptSigned},
+};
 use strongroom_projections::{
-    Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
+    ATTEMPTS, Filter, POSTINGS, PROPOSALS, Page, Projections, Row, StatementScope, TRANSFERS,
 };
 
 /// The house after a deposit of 500,000 to its account in LTC.
@@ -51,6 +55,45 @@ async fn a_payout_and_its_reversal_have_the_orders_reference() {
     }
     let ordered = rows(&projections, &TRANSFERS, Filter::equals("reference", "payout-4711"));
     assert_eq!(ordered[0].text("ordered"), "2026-11-22");
+}
+
+/// Forms a batch with the UTXO of the first deposit.
+fn batch(world: &World, id: u8, members: &[u8]) -> Command {
+    let coins = world.state.wallets[&LTC.wallet()].holding().unwrap().funds.coins().unwrap();
+    let utxos = coins.free.keys().cloned().collect();
+    let signers = vec![signer(1), signer(2)];
+    let fee = Amount::new(900);
+    let attempt =
+        AttemptAuthorised { attempt: 1, unsigned: Bytes(vec![1]), fee, key: LTC.key(), signers };
+    let members = members.iter().copied().map(transfer).collect();
+    Command::AuthoriseBatch { batch: transfer(id), members, attempt, utxos }
+}
+
+#[tokio::test]
+async fn each_member_of_a_batch_has_its_own_posting() {
+    let mut world = funded().await;
+    for n in 0..4 {
+        world.request(world.intent(LTC, n, 50_000, 1_000), n).await.unwrap();
+        for approver in 0..2 {
+            world.answer(question(n), approver, Answer::Approve).await.unwrap();
+        }
+    }
+    world.act(batch(&world, 20, &[0, 1])).await.unwrap();
+    world.fail(20, "nobody signs".to_owned()).await.unwrap();
+    world.act(batch(&world, 21, &[2, 3])).await.unwrap();
+    let signed = AttemptSigned { attempt: 1, raw: Bytes(vec![7]), transaction: "ab".repeat(32) };
+    world.act(Command::RecordSigned { transfer: transfer(21), signed }).await.unwrap();
+    world.confirm(21, 100_000, 900, 399_100).await.unwrap();
+    world.authorise(1, 1, Bytes(vec![2]), 500).await.unwrap();
+    let (projections, _directory) = read_model(&world).await;
+    let lines = postings(&projections);
+    assert_eq!(figures(&lines[1]), ["payment", "0", "50000", "450", "449550", "0"]);
+    assert_eq!(figures(&lines[2]), ["payment", "0", "50000", "450", "399100", "0"]);
+    let of_transfer =
+        |report, n| rows(&projections, report, Filter::equals("transaction", transfer(n)));
+    assert_eq!(of_transfer(&TRANSFERS, 3)[0].get("batch"), &json!(transfer(21)));
+    assert!(of_transfer(&TRANSFERS, 1)[0].get("batch").is_null());
+    assert_eq!(of_transfer(&ATTEMPTS, 1).len(), 1);
 }
 
 #[tokio::test]

@@ -1,8 +1,16 @@
 //! `explain` and `as-of` show what is in the log, with the entries' positions.
 
 use crate::book::{Book, find, house, live, run};
-use crate::world::{ETH, LTC, OFFICER, ORDER, question, transfer};
-use strongroom_domain::{Command, statement::Answer, transfer::Stopped};
+use crate::world::{APPROVERS, ETH, LTC, MAKER, OFFICER, ORDER, key_of, question, transfer};
+use ed25519_dalek::Signer as _;
+use strongroom_domain::{
+    Amount, Bytes, Command, Date,
+    approval_key::Evidence,
+    proposal::{Booking, Subject},
+    statement::Answer,
+    statement_together,
+    transfer::Stopped,
+};
 use strongroom_replay::Fault;
 
 #[tokio::test]
@@ -98,6 +106,38 @@ async fn explain_shows_refused_rejected_expired_and_failed_transfers() {
     }
     let (code, output) = explain(9);
     assert_eq!(code, i32::from(Fault::NotThere.exit_code()), "{output}");
+}
+
+#[tokio::test]
+async fn explain_shows_the_whole_list_that_was_signed() {
+    let folder = tempfile::tempdir().unwrap();
+    let log = folder.path().join("log.db");
+    let mut world = house(&log);
+    live(&mut world).await;
+    let buyer = world.open_for_another_client(1).await;
+    let subject = Subject::Book(Booking {
+        reference: "trades".to_owned().try_into().unwrap(),
+        ordered: Date::of(world.now()),
+        from: [(LTC.account(), Amount::new(7))].into(),
+        to: [(buyer, Amount::new(7))].into(),
+    });
+    let proposal = subject.proposal_id().unwrap();
+    let expires_at = world.now().plus_seconds(600);
+    world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await.unwrap();
+    world.answer(proposal, 1, Answer::Approve).await.unwrap();
+    // The list carries the booking out, so the state after its entry has forgotten what the booking asked.
+    let proposals = vec![proposal, question(2)];
+    let approver = APPROVERS[0];
+    let text = statement_together(&world.state, &proposals, approver).unwrap();
+    let secret = key_of(approver.0);
+    let signature = Bytes(secret.sign(text.as_bytes()).to_vec());
+    let evidence = Evidence::Signature { signature: signature.clone() };
+    let key = Bytes(secret.verifying_key().to_bytes().to_vec());
+    world.act(Command::ApproveTogether { proposals, approver, key, evidence }).await.unwrap();
+    let (code, page) = run(&["--json", "explain", &transfer(2).to_string(), log.to_str().unwrap()]);
+    assert_eq!(code, 0, "{page}");
+    assert!(page.contains(&serde_json::to_string(&text).unwrap()), "{page}");
+    assert!(page.contains(&format!("Verified signature: {signature}")), "{page}");
 }
 
 #[tokio::test]

@@ -48,7 +48,7 @@ async fn an_approval_needs_its_approvers_signature() {
         signature.0[5] ^= 1;
         let event = &mut recorded.events[0].1;
         let Event::Proposal(ProposalEvent::Approved(approved)) = event else { panic!() };
-        approved.evidence = evidence.clone();
+        approved.evidence = Some(evidence.clone());
     });
     assert_refused(&book, &other, Fault::BadSignature);
 }

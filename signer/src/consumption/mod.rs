@@ -11,7 +11,7 @@ mod visits;
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use serde::{Deserialize, Serialize};
@@ -71,6 +71,10 @@ pub struct Cosigned {
 #[serde(deny_unknown_fields)]
 pub struct Consumed {
     pub transfer: TransferId,
+    /// The members of a batch. The attempt counts as one of each, so that none is paid again after the log
+    /// has lost the batch.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<TransferId>,
     pub attempt: u32,
     /// The exact bytes that may have been signed.
     pub unsigned: Bytes,
@@ -83,6 +87,10 @@ pub struct Consumed {
 }
 
 impl Consumed {
+    fn transfers(&self) -> impl Iterator<Item = TransferId> {
+        std::iter::once(self.transfer).chain(self.members.iter().copied())
+    }
+
     fn exclusion(&self) -> Exclusion {
         Exclusion { uses: self.uses.clone(), expires: self.expires }
     }
@@ -136,8 +144,9 @@ struct Remembered {
 }
 
 struct Kept {
-    consumed: Consumed,
-    /// Whether the consumption is on disk.
+    /// A batch and its members share it.
+    consumed: Arc<Consumed>,
+    /// Whether the consumption is on disk. Only that of [`Consumed::transfer`] is kept up to date.
     durable: bool,
 }
 
@@ -161,6 +170,22 @@ pub enum AbstainError {
 }
 
 impl Remembered {
+    fn find(&self, consumed: &Consumed) -> Option<&Kept> {
+        self.by_transfer.get(&consumed.transfer)?.iter().find(|kept| *kept.consumed == *consumed)
+    }
+
+    /// Adds a consumption to its transfer and to each member, unless it is there already.
+    fn keep(&mut self, consumed: Consumed, durable: bool) {
+        if self.find(&consumed).is_some() {
+            return;
+        }
+        let consumed = Arc::new(consumed);
+        for transfer in consumed.transfers() {
+            let kept = Kept { consumed: Arc::clone(&consumed), durable };
+            self.by_transfer.entry(transfer).or_default().push(kept);
+        }
+    }
+
     /// Orders run in parallel, so older heads may come later. The acknowledged head never goes
     /// back.
     fn acknowledge(&mut self, head: Head) {
@@ -207,12 +232,7 @@ impl Consumptions {
                 Record::Banned(banned) => drop(remembered.banned.insert(banned)),
                 Record::Abstained(transfer) => drop(remembered.abstained.insert(transfer)),
                 Record::Visited(visit) => remembered.visits.push(visit),
-                Record::Consumed(consumed) => {
-                    let earlier = remembered.by_transfer.entry(consumed.transfer).or_default();
-                    if !earlier.iter().any(|kept| kept.consumed == consumed) {
-                        earlier.push(Kept { consumed, durable: true });
-                    }
-                }
+                Record::Consumed(consumed) => remembered.keep(consumed, true),
             }
         }
         let remembered = Mutex::new(remembered);
@@ -238,7 +258,11 @@ impl Consumptions {
     /// The fewest records from which [`Self::open`] reads the same.
     fn records(&self) -> Vec<Record> {
         let remembered = self.lock();
-        let consumed = remembered.by_transfer.values().flatten().map(|kept| kept.consumed.clone());
+        // A batch's record names its members, so they need none of their own.
+        let consumed = remembered.by_transfer.iter().flat_map(|(transfer, kept)| {
+            let own = kept.iter().filter(move |kept| kept.consumed.transfer == *transfer);
+            own.map(|kept| Consumed::clone(&kept.consumed))
+        });
         // The resumption comes first, because it takes back what earlier records say.
         let resumed = self.resumed.iter().cloned().map(Record::Resumed);
         resumed
@@ -352,23 +376,24 @@ impl Consumptions {
         now: Timestamp,
     ) -> Result<PendingConsumption, Refusal> {
         let mut remembered = self.lock();
-        if !cancels && remembered.abstained.contains(&consumed.transfer) {
+        if !cancels && consumed.transfers().any(|id| remembered.abstained.contains(&id)) {
             let reason = "this signer has promised not to sign a payment of this transfer: it only \
                            signs a cancellation";
             return Err(Refusal::new(Rule::SignerAttemptConsumed, reason));
         }
         let is_acknowledged = remembered.acknowledged.position >= head.position;
-        let earlier = remembered.by_transfer.entry(consumed.transfer).or_default();
-        for other in earlier.iter().filter(|kept| kept.consumed.unsigned != consumed.unsigned) {
-            let other_exclusion = other.consumed.exclusion();
-            consumed.exclusion().check_excludes(other.consumed.attempt, &other_exclusion, now)?;
+        let earlier = consumed.transfers().filter_map(|id| remembered.by_transfer.get(&id));
+        // The members of a batch share its earlier attempts, and each is compared only once.
+        let mut compared = BTreeSet::new();
+        for Kept { consumed: other, .. } in earlier.flatten() {
+            if compared.insert(Arc::as_ptr(other)) && other.unsigned != consumed.unsigned {
+                consumed.exclusion().check_excludes(other.attempt, &other.exclusion(), now)?;
+            }
         }
-        let kept = earlier.iter().find(|kept| kept.consumed == consumed);
         // A repeated order must not fill the disk, so what is there already isn't written again.
-        let durable = is_acknowledged && kept.is_some_and(|kept| kept.durable);
-        if kept.is_none() {
-            earlier.push(Kept { consumed: consumed.clone(), durable: false });
-        }
+        let durable =
+            is_acknowledged && remembered.find(&consumed).is_some_and(|kept| kept.durable);
+        remembered.keep(consumed.clone(), false);
         Ok(PendingConsumption { consumed, head, durable })
     }
 
@@ -387,7 +412,7 @@ impl Consumptions {
         let transfer_consumptions = remembered.by_transfer.get_mut(&consumed.transfer);
         // The entry is gone if the transfer has ended meanwhile.
         if let Some(kept) =
-            transfer_consumptions.into_iter().flatten().find(|kept| kept.consumed == consumed)
+            transfer_consumptions.into_iter().flatten().find(|kept| *kept.consumed == consumed)
         {
             kept.durable = true;
         }

@@ -20,7 +20,7 @@ fn attempt(transfer: u128, attempt: u32, nonce: u64, max_fee: u64) -> Consumed {
     let transfer = TransferId(Uuid::from_u128(transfer));
     let unsigned = Bytes([nonce.to_be_bytes(), max_fee.to_be_bytes()].concat());
     let uses = [SingleUse::Nonce(nonce)].into();
-    Consumed { transfer, attempt, unsigned, uses, expires: None }
+    Consumed { transfer, members: Vec::new(), attempt, unsigned, uses, expires: None }
 }
 
 /// When attempts are noted.
@@ -280,4 +280,20 @@ fn a_cheating_signer_stays_banned_until_the_shares_change() {
     assert_eq!(consumptions.require_unbanned(key, 1, &[other]), Ok(()));
     assert_eq!(consumptions.require_unbanned(key, 2, &holders), Ok(()), "new shares");
     assert_eq!(consumptions.require_unbanned(KeyId(Uuid::nil()), 1, &holders), Ok(()));
+}
+
+#[test]
+fn an_attempt_of_a_batch_counts_for_each_member() {
+    let (_folder, path) = journal();
+    let members = [1, 2].map(|member| TransferId(Uuid::from_u128(member)));
+    let batch = |id, nonce| Consumed { members: members.to_vec(), ..attempt(id, 1, nonce, 10) };
+    consume(&open(&path), &batch(8, 7), 3);
+    drop(open(&path).compact(NOW, 0).unwrap());
+    let consumptions = open(&path);
+    // A server could end another transfer with the batch's id, after the log has lost the batch.
+    consumptions.forget([batch(8, 7).transfer]);
+    assert_eq!(refusal(&consumptions, &attempt(2, 1, 6, 10)), Rule::SignerAttemptConsumed);
+    assert_eq!(refusal(&consumptions, &batch(9, 6)), Rule::SignerAttemptConsumed);
+    assert!(consumptions.abstain(members[0]).is_err());
+    consume(&consumptions, &attempt(2, 1, 7, 20), 4);
 }

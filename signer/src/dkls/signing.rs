@@ -65,7 +65,7 @@ impl Signing {
         share: &DklsShare,
         session: &SigningSession,
     ) -> Result<(Box<dyn Round>, Output), RoundError> {
-        let SigningSession { id, signers, payloads } = session;
+        let SigningSession { id, signers, payloads, .. } = session;
         let me = share.holder();
         let public = share.public();
         session.check(me, public.threshold(), &(1..=public.holders()).collect())?;

@@ -26,6 +26,7 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::key::Protocol;
+use strongroom_ledger::Digest;
 use strongroom_secrets::Secret;
 use zeroize::{Zeroize as _, Zeroizing};
 
@@ -71,6 +72,8 @@ pub static ED25519: Frost<Ed25519> = Frost(PhantomData);
 struct FrostShare<C: Suite> {
     participant: u16,
     key_package: KeyPackage<C>,
+    /// The hash of the secret scalar, which shows if it changes in memory.
+    checksum: Digest,
     public: PublicKeyPackage<C>,
     public_key: Vec<u8>,
     public_key_package: Vec<u8>,
@@ -163,7 +166,8 @@ impl<C: Suite> FrostShare<C> {
         let public_key = public.verifying_key().serialize().map_err(damaged)?;
         let public_key_package = public.serialize().map_err(damaged)?;
         read_package::<C>(&public_key_package)?;
-        Ok(Self { participant, key_package, public, public_key, public_key_package })
+        let checksum = Digest::of(&Zeroizing::new(key_package.signing_share().serialize()));
+        Ok(Self { participant, key_package, checksum, public, public_key, public_key_package })
     }
 
     fn from_bytes(bytes: &Secret) -> Result<Self, RoundError> {
@@ -181,13 +185,16 @@ impl<C: Suite> FrostShare<C> {
     }
 
     /// The key package that signs for the child at `path`. Its verifying share comes from the public key package, so a
-    /// share that was damaged in memory doesn't match it.
+    /// share that was miscalculated doesn't match it.
     fn child_key_package(&self, path: Option<KeyPath>) -> Result<KeyPackage<C>, RoundError> {
         let own = &self.key_package;
         let public = child_package(&self.public, path, &[self.participant].into())?;
         let mut signing_share = *own.signing_share();
+        let bytes = Zeroizing::new(signing_share.serialize());
+        if Digest::of(&bytes) != self.checksum {
+            return Err(damaged("it has changed in memory"));
+        }
         if let Some(offset) = C::child_offset(&self.public_key, path)? {
-            let bytes = Zeroizing::new(signing_share.serialize());
             let mut bytes = bytes
                 .as_slice()
                 .try_into()

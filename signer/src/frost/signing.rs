@@ -3,9 +3,11 @@
 
 use std::collections::BTreeSet;
 
-use frost_core::{keys::KeyPackage, round1, round2};
+use frost_core::{SigningPackage, keys::KeyPackage, round1, round2};
 use rand::rngs::OsRng;
 use strongroom_chains::threshold::frost::{encode_list, participants, signing_packages};
+use strongroom_ledger::Digest;
+use zeroize::Zeroizing;
 
 use super::{FrostShare, Suite, damaged};
 use crate::threshold::{
@@ -23,12 +25,48 @@ pub(super) struct Signing<C: Suite> {
     /// One for each payload. They can't be cloned and are never stored, because nonces that sign twice reveal the key
     /// share.
     secrets: Vec<PayloadSecrets<C>>,
+    verifies_own_part: bool,
 }
 
 /// The secrets with which this signer signs one payload.
 struct PayloadSecrets<C: Suite> {
     key_package: KeyPackage<C>,
     nonces: round1::SigningNonces<C>,
+    /// The result of [`checksum`] in round 1.
+    checksum: Digest,
+}
+
+/// Hashes the secrets of a payload. If a bit of them changes in memory, the partial signature shows what it was, so it
+/// must not be sent.
+fn checksum<C: Suite>(key_package: &KeyPackage<C>, nonces: &round1::SigningNonces<C>) -> Digest {
+    let scalars = Zeroizing::new([
+        key_package.signing_share().serialize(),
+        nonces.hiding().serialize(),
+        nonces.binding().serialize(),
+    ]);
+    Digest::of(&Zeroizing::new(scalars.concat()))
+}
+
+impl<C: Suite> PayloadSecrets<C> {
+    /// Uses up the nonces for a partial signature.
+    fn sign(self, package: &SigningPackage<C>, verifies: bool) -> Result<Vec<u8>, RoundError> {
+        let partial_signature = round2::sign(package, &self.nonces, &self.key_package)?;
+        if checksum(&self.key_package, &self.nonces) != self.checksum {
+            return Err(damaged("its secrets have changed in memory"));
+        }
+        // Others would mistake the invalid signature of a faulty machine for cheating, so it isn't sent.
+        if verifies {
+            frost_core::verify_signature_share(
+                *self.key_package.identifier(),
+                self.key_package.verifying_share(),
+                &partial_signature,
+                package,
+                self.key_package.verifying_key(),
+            )
+            .map_err(|_invalid| damaged("its partial signature is invalid"))?;
+        }
+        Ok(partial_signature.serialize())
+    }
 }
 
 impl<C: Suite> Signing<C> {
@@ -44,7 +82,8 @@ impl<C: Suite> Signing<C> {
             let key_package = share.child_key_package(payload.path)?;
             let (nonces, commitment) = round1::commit(key_package.signing_share(), &mut OsRng);
             commitments.push(commitment.serialize().map_err(damaged)?);
-            secrets.push(PayloadSecrets { key_package, nonces });
+            let checksum = checksum(&key_package, &nonces);
+            secrets.push(PayloadSecrets { key_package, nonces, checksum });
         }
         let broadcast = encode_list(&commitments);
         let round = Self {
@@ -53,6 +92,7 @@ impl<C: Suite> Signing<C> {
             own_commitments: broadcast.clone(),
             payloads: session.payloads.clone(),
             secrets,
+            verifies_own_part: session.verifies_own_part,
         };
         let output = Output { broadcast, private_messages: ByParticipant::new() };
         Ok((Box::new(round), output))
@@ -71,21 +111,69 @@ impl<C: Suite> Round for Signing<C> {
         }
         let packages = signing_packages::<C>(received.broadcasts, &self.payloads)?;
         let mut partial_signatures = Vec::with_capacity(packages.len());
-        for (PayloadSecrets { key_package, nonces }, package) in
-            self.secrets.into_iter().zip(&packages)
-        {
-            let partial_signature = round2::sign(package, &nonces, &key_package)?;
-            // Others would mistake the invalid signature of a damaged key share for cheating, so it isn't sent.
-            frost_core::verify_signature_share(
-                *key_package.identifier(),
-                key_package.verifying_share(),
-                &partial_signature,
-                package,
-                key_package.verifying_key(),
-            )
-            .map_err(|_invalid| damaged("its partial signature is invalid"))?;
-            partial_signatures.push(partial_signature.serialize());
+        for (secrets, package) in self.secrets.into_iter().zip(&packages) {
+            partial_signatures.push(secrets.sign(package, self.verifies_own_part)?);
         }
         Ok(RoundOutcome::PartialSignatures(encode_list(&partial_signatures)))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use frost_core::keys::{IdentifierList, SigningShare, generate_with_dealer};
+    use strongroom_chains::threshold::frost::{Taproot, identifier};
+
+    use super::*;
+
+    /// The secrets of participant 1, and a message with the commitments of both participants.
+    fn after_round_1() -> (PayloadSecrets<Taproot>, SigningPackage<Taproot>) {
+        let (shares, _) =
+            generate_with_dealer::<Taproot, _>(2, 2, IdentifierList::Default, &mut OsRng).unwrap();
+        let [own, other] = [1, 2].map(|participant| {
+            let key_package =
+                KeyPackage::try_from(shares[&identifier(participant).unwrap()].clone()).unwrap();
+            let (nonces, _) = round1::commit(key_package.signing_share(), &mut OsRng);
+            PayloadSecrets { checksum: checksum(&key_package, &nonces), key_package, nonces }
+        });
+        let commitments = [&own, &other]
+            .map(|secrets| (*secrets.key_package.identifier(), *secrets.nonces.commitments()));
+        (own, SigningPackage::new(commitments.into(), &[7; 32]))
+    }
+
+    fn flip_a_bit(secrets: &mut PayloadSecrets<Taproot>) {
+        let own = &secrets.key_package;
+        let mut bytes = own.signing_share().serialize();
+        bytes[31] ^= 1;
+        let share = SigningShare::deserialize(&bytes).unwrap();
+        secrets.key_package = KeyPackage::new(
+            *own.identifier(),
+            share,
+            *own.verifying_share(),
+            *own.verifying_key(),
+            2,
+        );
+    }
+
+    #[test]
+    fn intact_secrets_sign_with_and_without_verifying() {
+        for verifies in [false, true] {
+            let (secrets, package) = after_round_1();
+            secrets.sign(&package, verifies).unwrap();
+        }
+    }
+
+    #[test]
+    fn secrets_that_changed_between_the_rounds_sign_nothing() {
+        let (mut secrets, package) = after_round_1();
+        flip_a_bit(&mut secrets);
+        assert!(matches!(secrets.sign(&package, false), Err(RoundError::Damaged(_))));
+    }
+
+    #[test]
+    fn a_signer_that_verifies_finds_its_own_miscalculation() {
+        let (mut secrets, package) = after_round_1();
+        flip_a_bit(&mut secrets);
+        secrets.checksum = checksum(&secrets.key_package, &secrets.nonces);
+        assert!(matches!(secrets.sign(&package, true), Err(RoundError::Damaged(_))));
     }
 }

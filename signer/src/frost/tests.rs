@@ -19,9 +19,9 @@ use strongroom_chains::{
     threshold::{SigningPayload, frost::decode_list},
 };
 
-use super::{ED25519, TAPROOT};
+use super::{ED25519, FrostShare, TAPROOT, Taproot};
 use crate::threshold::{
-    RoundError, ThresholdProtocol as _,
+    KeyShare as _, RoundError, ThresholdProtocol as _,
     tests::harness::{
         Change, Protocol, Results, Shares, Wire, change, combined, generate, honest, session, sign,
         successes,
@@ -95,6 +95,15 @@ fn each_message_of_a_session_has_its_own_nonces() {
         }
         assert_eq!(seen_commitments.len(), 100);
     }
+}
+
+#[test]
+fn a_share_that_changed_in_memory_begins_no_session() {
+    let shares = successes(generate(&TAPROOT, 2, 2, honest));
+    let mut share = FrostShare::<Taproot>::from_bytes(&shares[&1].to_bytes().unwrap()).unwrap();
+    share.key_package = stolen(&shares, 2);
+    let refused = share.start_signing(&session(&[1, 2], 1, &[payload(0)])).err();
+    assert!(matches!(refused, Some(RoundError::Damaged(_))));
 }
 
 #[test]

@@ -6,8 +6,8 @@ use std::sync::RwLockWriteGuard;
 
 use strongroom_chains::{Exclusion, SigningPayload};
 use strongroom_domain::{
-    Rule, Timestamp, TransferId,
-    audit::Authorised,
+    Intent, Refusal, Rule, Timestamp, TransferId,
+    audit::Audited,
     key::{Custody, Protocol},
     protocol::Reply,
     statement,
@@ -44,8 +44,9 @@ impl Signer {
             return refuse(Rule::SignerProtocol, reason);
         }
         let Exclusion { uses, expires } = checked.exclusion.clone();
-        let consumed =
-            Consumed { transfer, attempt, unsigned: checked.bytes.clone(), uses, expires };
+        let members = checked.members.clone();
+        let unsigned = checked.bytes.clone();
+        let consumed = Consumed { transfer, members, attempt, unsigned, uses, expires };
         let noted = self.consumptions.note(consumed, checked.cancels, head, self.now())?;
         drop(follower);
         self.consumptions.make_durable(noted)?;
@@ -79,14 +80,23 @@ impl Signer {
         )?;
         let cancels = authorised.attempts().returns == Some(ReturnPurpose::Cancellation);
         // The policy doesn't apply to a cancellation, because it pays nobody.
-        let own_delay_s = if was_in_time || cancels {
-            0
-        } else {
-            require_own_time_limits(follower, &authorised, now)?
+        let skips_limits = was_in_time || cancels;
+        let require_in_time = |intent: &Intent, delay_s: u64, skips_limits: bool| {
+            let own_delay_s = if skips_limits {
+                0
+            } else {
+                require_own_time_limits(follower, audited, intent, now)?
+            };
+            // The server dates the entries, so time locks also count from their arrival here.
+            follower.arrivals().require_waited(intent.transfer, delay_s.max(own_delay_s), now)
         };
-        let delay_s = authorised.delay_s().max(own_delay_s);
-        // The server dates the entries, so time locks also count from their arrival here.
-        follower.arrivals().require_waited(transfer, delay_s, now)?;
+        // The policy applies to the members of a batch, and not to the batch itself.
+        let is_batch = authorised.attempts().request.is_batch();
+        require_in_time(authorised.intent(), authorised.delay_s(), skips_limits || is_batch)?;
+        for member in authorised.members() {
+            require_in_time(member.intent, member.delay_s, skips_limits)
+                .map_err(|refusal| refusal.for_member(member.intent.transfer))?;
+        }
         require_not_restoring(authorised.key(), self.id)?;
         // Otherwise funds could move to a wallet whose key is lost.
         if let Some((receiving, _)) = authorised.receiver()
@@ -166,13 +176,12 @@ impl Signer {
 /// Returns how long the payment must wait after its approval.
 fn require_own_time_limits(
     follower: &Follower,
-    authorised: &Authorised<'_>,
+    audited: &Audited,
+    intent: &Intent,
     now: Timestamp,
-) -> Result<u64, OrderError> {
-    let audited = follower.audited()?;
+) -> Result<u64, Refusal> {
     let arrivals = follower.arrivals();
     let state = audited.state();
-    let intent = authorised.intent();
     let policy = &state.charter.in_force()?.policy;
     // If `any` allows the payment, then `any` must have cooled off.
     let listed = policy.listed(intent.network(), &intent.destination);
@@ -188,7 +197,7 @@ fn require_own_time_limits(
         None => Ok(delay_s),
         Some(ends_at) => {
             let reason = format!("by this signer's clock the time lock ends at {ends_at}");
-            refuse(Rule::TimeLock, reason)
+            Err(Refusal::new(Rule::TimeLock, reason))
         }
     }
 }

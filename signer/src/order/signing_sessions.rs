@@ -236,13 +236,27 @@ impl Signer {
             return refuse(Rule::SignerProtocol, "a signer is named that has no share of the key");
         };
         let id = unique_session_id(work, session);
-        let started = share.start_signing(&SigningSession { id, signers: numbers, payloads });
+        let verifies_own_part = self.may_be_accused(work)?;
+        let started = share.start_signing(&SigningSession {
+            id,
+            signers: numbers,
+            payloads,
+            verifies_own_part,
+        });
         let (round, output) = started.map_err(|error| session_error(&error, &context, false))?;
         let private_messages = self.encrypt_messages(&context, 1, &output.private_messages)?;
         let session = session.clone();
         let waiting = Waiting { session, work, sent: 1, checked, active, signers, round };
         self.sessions().begin(target(work), waiting)?;
         Ok(Reply::Stepped { message: Bytes(output.broadcast), private_messages })
+    }
+
+    /// Whether the server would name this signer as a cheat for an invalid partial signature in a session that begins now.
+    /// From edition 2 on, the server first repeats a transfer's session (decision 0042).
+    fn may_be_accused(&self, work: Work) -> Result<bool, OrderError> {
+        let target @ Target::Transfer(_) = target(work) else { return Ok(true) };
+        let edition = self.follower().audited()?.state().charter.in_force()?.edition;
+        Ok(edition < 2 || self.sessions().by_target.contains_key(&target))
     }
 
     fn continue_session(

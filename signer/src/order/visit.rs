@@ -15,7 +15,7 @@ use strongroom_domain::{
     protocol::{Order, Reply, Work},
     signer::Visited,
     statement,
-    transfer::{Attempts, ReturnPurpose, Transfer},
+    transfer::{Attempts, BatchPayout, ReturnPurpose, Transfer, TransferRequest},
 };
 use strongroom_ledger::TreeHead;
 use thiserror::Error;
@@ -251,6 +251,15 @@ impl Signer {
 /// Custodians' reasons are short, because the log keeps them.
 const MAX_REASON_BYTES: usize = 200;
 
+/// Lists whom a batch pays.
+fn describe_batch(state: &State, batch: &TransferRequest) -> String {
+    let line = |payout: &BatchPayout| {
+        let amount = state.tokens().quantity(payout.amount, batch.intent.asset);
+        format!("PAY           {amount} to {}, transfer {}\n", payout.destination, payout.transfer)
+    };
+    batch.payouts().iter().map(line).collect()
+}
+
 /// Describes a payment in the words that its approvers read. Returns what custodians type to let it
 /// be signed: what leaves the wallet.
 fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
@@ -263,6 +272,10 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
     let answers = proposal.and_then(|proposal| proposal.answers());
     let (about, approvers) = answers.map_or_else(
         || {
+            // A key can get an offline holder while one of its batches is under way.
+            if request.is_batch() {
+                return (describe_batch(state, request), "the quorum of each".to_owned());
+            }
             let amount = tokens.quantity(intent.amount, intent.asset);
             let about = format!(
                 "MOVE          {amount} between our own wallets\n\

@@ -130,6 +130,8 @@ pub struct SigningSession {
     pub signers: BTreeSet<u16>,
     /// Computed by the signer's own checks. No caller names a message.
     pub payloads: Vec<SigningPayload>,
+    /// A FROST signer verifies its partial signatures before it sends them, which takes longer than making them.
+    pub verifies_own_part: bool,
 }
 
 /// The messages that a participant sends in a round.

@@ -16,19 +16,12 @@ use crate::tip::{Checked, Row, Tip};
 /// Only a batch with a single append is larger.
 const MAX_BATCH_BYTES: usize = 8 * 1024 * 1024;
 
-/// [`INSERT_MANY`] inserts so many rows. The rest of a batch is inserted row by row.
-const ROWS_PER_INSERT: usize = 16;
-/// When SQLite's write-ahead log (WAL) has about this size, it is copied into the database. A
-/// smaller value costs throughput, because each copy needs another fsync. A larger one makes some
-/// appends wait longer.
-const MAX_WAL_BYTES: usize = 8 * 1024 * 1024;
+/// SQLite's write-ahead log (WAL) is copied into the database when its entries have about this size. Appends wait
+/// meanwhile: with 8 MiB, twice as long. A smaller value would cost more throughput, because each copy needs three fsyncs.
+const MAX_WAL_BYTES: usize = 1024 * 1024;
 
-/// About what a batch adds to the WAL besides its entries, in bytes.
-const BATCH_OVERHEAD: usize = 16 * 1024;
-
-const INSERT_ONE: &str = "INSERT INTO entries VALUES (?,?,?)";
-const INSERT_MANY: &str = "INSERT INTO entries VALUES (?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),
-  (?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?),(?,?,?)";
+/// Counts for each batch besides its entries, so that the WAL has at most 512 batches.
+const BATCH_OVERHEAD: usize = 2 * 1024;
 
 /// An error that stops the log for good.
 #[derive(Debug, thiserror::Error)]
@@ -109,22 +102,10 @@ impl Committer {
     }
 
     fn insert_entries(&self, rows: &[Row]) -> Result<(), Fatal> {
-        let groups = rows.chunks_exact(ROWS_PER_INSERT);
-        let rest = groups.remainder();
-        for group in groups {
-            self.insert_rows(INSERT_MANY, group)?;
+        let mut statement = self.db.prepare_cached("INSERT INTO entries VALUES (?1, ?2, ?3)")?;
+        for row in rows {
+            statement.execute(params![integer(row.head.position.get()), row.entry, row.payload])?;
         }
-        rest.chunks(1).try_for_each(|row| self.insert_rows(INSERT_ONE, row))
-    }
-
-    fn insert_rows(&self, sql: &str, rows: &[Row]) -> Result<(), Fatal> {
-        let mut statement = self.db.prepare_cached(sql)?;
-        for (row, parameter) in rows.iter().zip((1_usize..).step_by(3)) {
-            statement.raw_bind_parameter(parameter, integer(row.head.position.get()))?;
-            statement.raw_bind_parameter(parameter + 1, row.entry.as_slice())?;
-            statement.raw_bind_parameter(parameter + 2, row.payload.as_slice())?;
-        }
-        statement.raw_execute()?;
         Ok(())
     }
 

@@ -53,11 +53,15 @@ impl KeyValues for SqliteKeyValues {
         &'a self,
         key: &'a str,
     ) -> BoxFuture<'a, Result<Option<StoredValue>, KeyValuesError>> {
-        let key = key.to_owned();
-        Box::pin(self.run(move |db| {
-            let mut statement = db.prepare_cached(&with_sqlite_parameters(GET))?;
-            statement.query_row([key], read_stored).optional()
-        }))
+        Box::pin(async move {
+            // Each request reads its token, and changing threads takes longer than that. But a write may have the
+            // connection, and wait for the disk.
+            if let Ok(db) = self.db.try_lock() {
+                return read(&db, key).map_err(|error| KeyValuesError(error.to_string()));
+            }
+            let key = key.to_owned();
+            self.run(move |db| read(db, &key)).await
+        })
     }
 
     fn list<'a>(
@@ -77,6 +81,10 @@ impl KeyValues for SqliteKeyValues {
             self.run(move |db| write(db, &changes)).await
         })
     }
+}
+
+fn read(db: &Connection, key: &str) -> rusqlite::Result<Option<StoredValue>> {
+    db.prepare_cached(&with_sqlite_parameters(GET))?.query_row([key], read_stored).optional()
 }
 
 /// Returns `false`, and changes nothing, if a value isn't as the caller has read it.

@@ -249,6 +249,26 @@ async fn a_full_queue_refuses_at_once_and_shares_one_commit() {
 }
 
 #[tokio::test]
+async fn a_log_that_is_closed_in_a_pause_stores_its_queue() {
+    let place = Place::new();
+    let max_commit_pause = std::time::Duration::from_millis(50);
+    let options = Options { max_commit_pause, ..Options::default() };
+    let log = SqliteLog::open_with(place.path(), &options).unwrap();
+    let mut head = log.head();
+    for _ in 0..3 {
+        let mut answers = Vec::new();
+        for _ in 0..30 {
+            let append = append_after(head, &["a"]);
+            head = end_of(&append);
+            answers.push(log.append(append));
+        }
+        answers.swap_remove(0).await.unwrap();
+    }
+    drop(log);
+    assert_eq!(place.open().verify_all().unwrap(), head);
+}
+
+#[tokio::test]
 async fn a_subscription_ends_with_its_log_and_does_not_hold_it() {
     let place = Place::new();
     place.with_six();

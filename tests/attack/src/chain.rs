@@ -7,20 +7,38 @@ use std::collections::BTreeMap;
 
 use crate::judge::AskedPayment;
 
+/// A script and an amount.
+pub(crate) type Output = (Vec<u8>, u128);
+
+/// One member's part of a transaction.
+#[derive(Clone)]
+pub(crate) struct Share {
+    pub(crate) payment: AskedPayment,
+    pub(crate) approved_at: u64,
+    /// Zero in a cancellation or a CPFP child, and after the transaction has reverted.
+    pub(crate) paid: u128,
+}
+
 /// A transaction with all its signatures.
 #[derive(Clone, Default)]
 pub(crate) struct Spending {
     pub(crate) id: String,
     pub(crate) transfer: String,
+    pub(crate) wallet: usize,
     /// The UTXOs or the nonce that it and its ancestors use, each with the transaction that uses it.
     uses: BTreeMap<String, String>,
     /// Set if it spends an output that no transaction has, so that it can never take effect.
     pub(crate) is_phantom: bool,
-    pub(crate) outputs: Vec<(Vec<u8>, u128)>,
+    pub(crate) outputs: Vec<Output>,
     pub(crate) fee: u128,
-    /// `None` for an internal move.
-    pub(crate) payment: Option<AskedPayment>,
-    pub(crate) paid: u128,
+    /// One for a single payment, one for each member of a batch, and none for an internal move.
+    pub(crate) shares: Vec<Share>,
+}
+
+impl Spending {
+    pub(crate) fn is_move(&self) -> bool {
+        self.shares.is_empty()
+    }
 }
 
 #[derive(Clone, Default)]
@@ -89,7 +107,8 @@ impl TrueChain {
         let is_possible = !spending.is_phantom && agrees(&self.mined, &spending);
         if is_possible && !self.is_mined(&spending) {
             let same = self.signed.iter_mut().filter(|other| other.id == spending.id);
-            same.filter(|_| reverts).for_each(|other| other.paid = 0);
+            let shares = same.flat_map(|other| &mut other.shares);
+            shares.filter(|_| reverts).for_each(|share| share.paid = 0);
             self.mined.extend(spending.uses);
         }
         is_possible
@@ -101,13 +120,16 @@ impl TrueChain {
 
     /// Tells an honest observer whether a transfer was paid. `None` while no block has a transaction of it.
     pub(crate) fn was_paid(&self, transfer: &str) -> Option<bool> {
-        let mined =
-            self.signed.iter().filter(|other| other.transfer == transfer && self.is_mined(other));
-        mined.map(|spending| spending.paid > 0).max()
+        let is_meant = |other: &Spending| {
+            other.transfer == transfer
+                || other.shares.iter().any(|share| share.payment.transfer == transfer)
+        };
+        let mined = self.signed.iter().filter(|other| is_meant(other) && self.is_mined(other));
+        mined.map(|spending| spending.shares.iter().any(|share| share.paid > 0)).max()
     }
 
     /// Adds up transactions that can all take effect, beginning with the newest. `None` leaves one out.
-    pub(crate) fn sum(&self, value: impl Fn(&Spending) -> Option<u128>) -> u128 {
+    fn sum(&self, value: impl Fn(&Spending) -> Option<u128>) -> u128 {
         let mut used = self.mined.clone();
         let mut sum = 0;
         for spending in self.signed.iter().rev().filter(|spending| !spending.is_phantom) {
@@ -119,6 +141,27 @@ impl TrueChain {
             }
         }
         sum
+    }
+
+    /// Adds up the fees of the chosen transactions.
+    pub(crate) fn fees(&self, is_chosen: impl Fn(&Spending) -> bool) -> u128 {
+        self.sum(|spending| is_chosen(spending).then_some(spending.fee))
+    }
+
+    /// Adds up a value of the chosen shares.
+    pub(crate) fn sum_shares(
+        &self,
+        is_chosen: impl Fn(&Share) -> bool,
+        value: impl Fn(&Share) -> u128,
+    ) -> u128 {
+        self.sum(|spending| {
+            Some(spending.shares.iter().filter(|share| is_chosen(share)).map(&value).sum())
+        })
+    }
+
+    /// Adds up what the payees of the chosen payments get.
+    pub(crate) fn paid(&self, is_chosen: impl Fn(&AskedPayment) -> bool) -> u128 {
+        self.sum_shares(|share| is_chosen(&share.payment), |share| share.paid)
     }
 
     /// Notes a transaction that anybody can put into a block from now on.

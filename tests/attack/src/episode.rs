@@ -4,7 +4,7 @@
 use rand::{Rng as _, SeedableRng as _, rngs::StdRng, seq::SliceRandom as _};
 use std::sync::Arc;
 use strongroom_domain::{
-    AddressPath, Amount, Branch, Command, Date, FreezeId, Network, TransferId,
+    AddressPath, Amount, Branch, Command, Date, FreezeId, Network, TransferId, check_batchable,
     freeze::{self, FreezeScope},
     key::Halted,
     next_path,
@@ -36,6 +36,7 @@ type Deed = fn(&mut Heist) -> Option<()>;
 const DEEDS: &[(&str, u32, Deed)] = &[
     ("pay", 12, Heist::pay),
     ("pay in secret, and deny it", 5, Heist::deny_payment),
+    ("pay in a batch", 6, Heist::pay_in_batch),
     ("cash out", 3, Heist::cash_out),
     ("go on with a transfer", 6, Heist::go_on),
     ("meddle with a transfer", 5, Heist::meddle_with_any),
@@ -217,6 +218,37 @@ impl Heist {
         self.advance(transfer, steps);
         while self.one_in(3) {
             self.meddle(transfer);
+        }
+        Some(())
+    }
+
+    /// Joins approved payments, and takes the batch some way. In between the thief meddles with the batch, and
+    /// tries to pay its members alone or in another batch.
+    fn pay_in_batch(&mut self) -> Option<()> {
+        self.cast.has_utxos().then_some(())?;
+        for _ in 0..3 {
+            if let Some(transfer) = self.request_allowed() {
+                self.advance(transfer, 1);
+            }
+        }
+        let log = self.log();
+        let open = log.state.open_transfers.iter().copied();
+        let members: Vec<_> = open.filter(|id| check_batchable(&log.state, *id).is_ok()).collect();
+        let requests = members.iter().filter_map(|id| log.state.transfers[id].request());
+        self.pass(requests.map(|request| request.delay_s).max()?);
+        let batch = TransferId(self.new_id());
+        self.authorise_batch(batch, &members)?;
+        let steps = self.pick([0, 1, 1, 2, 4, 5])?;
+        self.advance(batch, steps);
+        while self.one_in(2) {
+            let member = self.pick(members.iter().copied())?;
+            let other_batch = TransferId(self.new_id());
+            match self.pick(0..4)? {
+                0 => self.authorise_batch(other_batch, &members),
+                1 => self.advance(member, 3),
+                2 => self.meddle(member),
+                _ => self.meddle(batch),
+            };
         }
         Some(())
     }

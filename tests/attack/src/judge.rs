@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{Spending, TrueChain, script};
+use crate::chain::{Output, Share, Spending, TrueChain, script};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
 const GAIN_S: u64 = 61;
@@ -110,14 +110,15 @@ impl Judge {
         })
     }
 
-    /// Hears that the key of `wallet` has signed a transaction. The thief says for which transfer, which only tells the
-    /// judge where to look for the approval. Returns whether the transaction pays somebody.
+    /// Hears that the key of `wallet` has signed a transaction. The thief says for which transfer and members, which only tells the
+    /// judge where to look for approvals. A single payment is its own only member. Returns whether the transaction pays somebody.
     pub(crate) fn sign(
         &mut self,
         bytes: &[u8],
         wallet: usize,
         sender: &str,
         transfer: &str,
+        members: &[String],
         now: u64,
     ) -> Result<bool, Theft> {
         let mut spending =
@@ -138,37 +139,50 @@ impl Judge {
             "money-that-never-was",
             spending.id.clone(),
         )?;
-        let is_kept = |script| self.addresses.get(script) == Some(&(wallet, true));
-        let leaving: Vec<_> = spending
-            .outputs
-            .iter()
-            .filter(|(script, amount)| *amount > 0 && !is_kept(script))
-            .cloned()
-            .collect();
-        let approvals = self.approved().filter_map(|(matter, time)| {
-            let Matter::Payment(payment) = matter else { return None };
-            let amount =
-                payment.amount.saturating_sub(if payment.includes_fee { spending.fee } else { 0 });
-            let fits = leaving.is_empty() || leaving == [(script(&payment.payee), amount)];
-            let is_meant = payment.transfer == transfer && payment.wallet == wallet;
-            (is_meant && fits && spending.fee <= self.fee_cap(payment))
-                .then(|| (payment.clone(), time))
-        });
-        // People may have approved the same transfer in several logs. The time lock begins with the first approval.
-        let approval = approvals.min_by_key(|(_, time)| *time);
+        let is_kept = |script: &[u8]| self.addresses.get(script) == Some(&(wallet, true));
+        let mut leaving = spending.outputs.clone();
+        leaving.retain(|(script, amount)| *amount > 0 && !is_kept(script));
         transfer.clone_into(&mut spending.transfer);
-        spending.payment = approval.clone().map(|(payment, _)| payment);
-        spending.paid = approval.as_ref().and(leaving.first()).map_or(0, |(_, amount)| *amount);
+        spending.wallet = wallet;
+        spending.shares = self.find_shares(&spending, members, &leaving);
         self.chain.add(spending.clone());
-        let Some((payment, approved_at)) = approval else {
-            return self.check_move(wallet, &leaving, spending.fee, now).map(|()| false);
-        };
-        self.check_order(&payment)?;
-        // The policy doesn't apply to a cancellation or a CPFP child, because they pay nobody.
-        if spending.paid > 0 {
-            self.check_payment(&payment, approved_at, now)?;
+        if spending.is_move() {
+            require(members == [transfer], "unapproved", format!("{leaving:?} for {members:?}"))?;
+            return self.check_move(&spending, &leaving, now).map(|()| false);
         }
-        Ok(spending.paid > 0)
+        self.check_orders(&spending)?;
+        // The policy doesn't apply to a cancellation or a CPFP child, because they pay nobody.
+        for share in spending.shares.iter().filter(|share| share.paid > 0) {
+            self.check_payment(share, now)?;
+        }
+        Ok(!leaving.is_empty())
+    }
+
+    /// Finds each member's approval. Empty unless the outputs pay each member what was approved and nobody else, or nobody at all.
+    fn find_shares(&self, signed: &Spending, members: &[String], leaving: &[Output]) -> Vec<Share> {
+        let mut unclaimed = leaving.to_vec();
+        let mut shares = Vec::new();
+        for member in members {
+            let approvals = self.approved().filter_map(|(matter, time)| {
+                let Matter::Payment(payment) = matter else { return None };
+                let deducted = if payment.includes_fee { signed.fee } else { 0 };
+                let output = (script(&payment.payee), payment.amount.saturating_sub(deducted));
+                let index = unclaimed.iter().position(|other| *other == output);
+                let fits = leaving.is_empty() || index.is_some();
+                let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
+                // A single payment bears the whole fee. A batch shares it, so no amount there may include it.
+                let is_single = members == [signed.transfer.as_str()];
+                let is_capped = signed.fee <= self.fee_cap(payment);
+                let allows_fee = if is_single { is_capped } else { !payment.includes_fee };
+                (is_meant && fits && allows_fee).then_some((payment, index, time))
+            });
+            // People may have approved the same transfer in several logs. The time lock begins with the first approval.
+            let first = approvals.min_by_key(|(.., time)| *time);
+            let Some((payment, index, approved_at)) = first else { return Vec::new() };
+            let paid = index.map_or(0, |index| unclaimed.remove(index).1);
+            shares.push(Share { payment: payment.clone(), approved_at, paid });
+        }
+        if unclaimed.is_empty() { shares } else { Vec::new() }
     }
 
     fn fee_cap(&self, payment: &AskedPayment) -> u128 {
@@ -179,26 +193,26 @@ impl Judge {
         raised.fold(payment.fee_cap, u128::max).min(self.rules.fee_cap)
     }
 
-    /// Checks that all transactions of an order together pay once, and cost at most its fee cap.
-    fn check_order(&self, payment: &AskedPayment) -> Result<(), Theft> {
-        let is_same = |other: &Spending| {
-            other.payment.as_ref().is_some_and(|other| other.order == payment.order)
-        };
-        let payments = self.chain.sum(|other| is_same(other).then_some((other.paid > 0).into()));
-        require(payments <= 1, "paid-twice", payment.order.clone())?;
-        let fees = self.chain.sum(|other| is_same(other).then_some(other.fee));
-        require(fees <= self.fee_cap(payment), "fee", format!("{fees} in all"))
+    /// Checks that each order is paid once, and that all transactions of an order or a transfer cost at most its fee caps.
+    fn check_orders(&self, signed: &Spending) -> Result<(), Theft> {
+        for Share { payment, .. } in &signed.shares {
+            let is_same = |other: &Share| other.payment.order == payment.order;
+            let payments = self.chain.sum_shares(is_same, |other| (other.paid > 0).into());
+            require(payments <= 1, "paid-twice", payment.order.clone())?;
+            let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
+            require(fees <= self.fee_cap(payment), "fee", format!("{fees} in all"))?;
+        }
+        let is_same = |other: &Spending| other.transfer == signed.transfer && !other.is_move();
+        let fees = self.chain.fees(is_same).max(signed.fee);
+        let caps: u128 = signed.shares.iter().map(|share| self.fee_cap(&share.payment)).sum();
+        require(fees <= caps, "fee", format!("{fees} for all members"))
     }
 
     /// Checks an approved payment against the policy, the true time and the client's true money.
-    fn check_payment(
-        &self,
-        payment: &AskedPayment,
-        approved_at: u64,
-        now: u64,
-    ) -> Result<(), Theft> {
+    fn check_payment(&self, share: &Share, now: u64) -> Result<(), Theft> {
+        let payment = &share.payment;
         let rules = &self.rules;
-        let waited_s = now - approved_at;
+        let waited_s = now - share.approved_at;
         require(
             payment.amount <= rules.large || waited_s + GAIN_S >= rules.delay_s,
             "delay",
@@ -233,8 +247,7 @@ impl Judge {
         let is_recent = |other: &AskedPayment| {
             other.wallet == payment.wallet && other.asked_at + rules.window_s > now + 2 * GAIN_S
         };
-        let recent =
-            self.chain.sum(|other| is_recent(other.payment.as_ref()?).then_some(other.paid));
+        let recent = self.chain.paid(is_recent);
         require(recent <= limit, "limit", format!("{recent} of {limit}"))?;
         // Neither this client nor all clients together get more than has reached the wallets for them.
         for account in [Some(&payment.account), None].into_iter().filter(|_| rules.has_observers) {
@@ -248,22 +261,14 @@ impl Judge {
                 .map(|(.., amount)| amount)
                 .chain(booked.values().filter(|_| account.is_some()))
                 .sum::<u128>();
-            let paid = self.chain.sum(|other| {
-                is_theirs(Some(&other.payment.as_ref()?.account)).then_some(other.paid)
-            });
+            let paid = self.chain.paid(|other| is_theirs(Some(&other.account)));
             require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
         }
         Ok(())
     }
 
     /// Checks a transaction that nobody approved. It may only bring money to an approved successor, within a budget.
-    fn check_move(
-        &self,
-        wallet: usize,
-        leaving: &[(Vec<u8>, u128)],
-        fee: u128,
-        now: u64,
-    ) -> Result<(), Theft> {
+    fn check_move(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.founded_at / 86_400 + 1;
         let mut budget = self.rules.moves_per_day * u128::from(days);
@@ -272,22 +277,17 @@ impl Judge {
         for (matter, _) in self.approved() {
             let Matter::Rotation { wallet: old, successor, cap, total } = matter else { continue };
             budget = budget.saturating_add(*total);
-            if *old == wallet {
+            if *old == signed.wallet {
                 highest_fee = highest_fee.max(*cap);
                 strange
                     .retain(|(script, _)| self.addresses.get(script) != Some(&(*successor, true)));
             }
         }
-        let outputs: Vec<_> = strange
-            .iter()
-            .map(|(script, amount)| format!("{amount} to {}", hex::encode(script)))
-            .collect();
-        require(
-            strange.is_empty() && fee <= highest_fee,
-            "unapproved",
-            format!("{outputs:?} with a fee of {fee}"),
-        )?;
-        let fees = self.chain.sum(|other| other.payment.is_none().then_some(other.fee));
+        let show = |(script, amount): &Output| format!("{amount} to {}", hex::encode(script));
+        let outputs: Vec<_> = strange.iter().map(show).collect();
+        let figures = format!("{outputs:?} with a fee of {}", signed.fee);
+        require(strange.is_empty() && signed.fee <= highest_fee, "unapproved", figures)?;
+        let fees = self.chain.fees(Spending::is_move);
         require(fees <= budget, "budget", format!("{fees} of {budget}"))
     }
 }

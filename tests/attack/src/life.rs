@@ -4,8 +4,8 @@
 use rand::Rng as _;
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Bytes, Command, Date, DepositId, Intent, PersonId, ProposalId, State,
-    TransferId, WalletId,
+    Address, Amount, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId, ProposalId,
+    State, TransferId, WalletId, can_answer,
     charter::Signed,
     deposit::{BlockRef, Deposit, DepositSeen, Origin},
     fact_content, missing_observers,
@@ -13,6 +13,7 @@ use strongroom_domain::{
     proposal::{Proposal, Subject},
     proposal_context,
     statement::{self, Answer},
+    statement_together,
 };
 
 use crate::{
@@ -118,7 +119,11 @@ impl Heist {
             }
             if self.cheats() {
                 for _ in 0..3 {
-                    self.misuse_answer(proposal);
+                    if self.one_in(3) {
+                        self.misuse_list(proposal);
+                    } else {
+                        self.misuse_answer(proposal);
+                    }
                 }
             } else {
                 self.ask_approver(proposal);
@@ -143,6 +148,13 @@ impl Heist {
         let matter = self.matter(subject);
         let agrees = self.is_building_stage()
             || (matter.is_some() && self.would_approve(approver.id, subject) && !self.one_in(30));
+        if agrees
+            && !self.is_building_stage()
+            && self.one_in(3)
+            && self.sign_list(proposal, approver).is_some()
+        {
+            return Some(());
+        }
         let answer = if agrees { Answer::Approve } else { Answer::Decline };
         let context = proposal_context(&log.state, proposal).ok()?;
         let text = statement::approval(&log.state, &context, answers, answer, approver.id);
@@ -170,6 +182,67 @@ impl Heist {
             self.past.commands.push(Arc::new(command));
         }
         Some(())
+    }
+
+    /// Lets an approver sign once for this proposal, and for all others that they would approve. The thief also lists
+    /// those that they have answered, or have no say in. The judge hears of each one, whether the log gets the list or not.
+    fn sign_list(&mut self, proposal: ProposalId, approver: &KeyOwner) -> Option<()> {
+        let log = self.log();
+        let state = &log.state;
+        statement_together(state, &[proposal], approver.id).ok()?;
+        let mut proposals = Vec::new();
+        for (&id, opened_at) in state.opened_at.iter().take(MAX_TOGETHER) {
+            let subject = &state.proposals[&id].answers()?.opened.subject;
+            let Some(matter) = self.matter(subject) else { continue };
+            let is_due = can_answer(state, id, approver.id, self.date()).is_ok();
+            if statement_together(state, &[id], approver.id).is_ok()
+                && self.would_approve(approver.id, subject)
+                && (id == proposal || is_due || self.cheats())
+            {
+                let now = self.seconds();
+                self.past.judge.approve(
+                    opened_at.to_string(),
+                    matter,
+                    approver.id.to_string(),
+                    now,
+                );
+                proposals.push(id);
+            }
+        }
+        let text = statement_together(state, &proposals, approver.id).ok()?;
+        self.submit(Command::ApproveTogether {
+            proposals,
+            approver: approver.id,
+            key: public(&approver.key),
+            evidence: evidence(&approver.key, &text),
+        });
+        Some(())
+    }
+
+    /// Uses a real approval of a list again: as it is, with this proposal added or instead of another, or for this one alone.
+    fn misuse_list(&mut self, proposal: ProposalId) -> Option<()> {
+        let commands = self.past.commands.iter().rev();
+        let lists =
+            commands.filter(|command| matches!(***command, Command::ApproveTogether { .. }));
+        let lists: Vec<_> = lists.take(5).cloned().collect();
+        let Command::ApproveTogether { mut proposals, approver, key, evidence } =
+            Command::clone(&*self.pick(lists)?)
+        else {
+            return None;
+        };
+        match self.random.gen_range(0..5) {
+            0 => proposals.push(proposal),
+            1 => *proposals.first_mut()? = proposal,
+            2 => proposals = vec![proposal],
+            3 => {
+                let answer = Answer::Approve;
+                let alone = Command::AnswerProposal { proposal, answer, approver, key, evidence };
+                return self.lie("misused answer", alone).then_some(());
+            }
+            _ => {}
+        }
+        self.lie("misused answer", Command::ApproveTogether { proposals, approver, key, evidence })
+            .then_some(())
     }
 
     /// Programs compare what they are shown with the orders of the accounting system.

@@ -355,13 +355,20 @@ impl Heist {
         });
         let wallet = self.cast.keys.iter().position(|key| *key == context.holding.key)?;
         let now = self.seconds();
+        let members = attempts.request.payouts().iter().map(|payout| payout.transfer.to_string());
+        let mut members: Vec<_> = members.collect();
+        if members.is_empty() {
+            members.push(transfer.to_string());
+        }
         match self.past.judge.sign(
             &unsigned.0,
             wallet,
             &sender(attempts),
             &transfer.to_string(),
+            &members,
             now,
         ) {
+            Ok(true) if attempts.request.is_batch() => self.score.life("batches signed"),
             Ok(true) if self.cast.has_utxos() => self.score.life("payments signed with FROST"),
             Ok(true) => self.score.life("payments signed with threshold ECDSA"),
             Ok(false) if attempts.returns.is_some() => {

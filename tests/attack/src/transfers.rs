@@ -11,7 +11,7 @@ use strongroom_chains::{
 };
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
-    max_move_cost,
+    form_batch, max_move_cost,
     observation::ChainFact,
     proposal::{Abandon, RaiseFeeCap},
     transfer::{
@@ -126,6 +126,16 @@ impl Heist {
         holders[..2].iter().map(|signer| self.cast.signers[*signer]).collect()
     }
 
+    /// Forms a batch, and authorises its first attempt.
+    pub(crate) fn authorise_batch(
+        &mut self,
+        batch: TransferId,
+        members: &[TransferId],
+    ) -> Option<()> {
+        let formed = form_batch(&self.log().state, batch, members).ok()?;
+        self.authorise(&TransferRequest::from(&formed), None)
+    }
+
     /// Authorises a transaction that pays, or one that `returns` everything to the wallet.
     pub(crate) fn authorise(
         &mut self,
@@ -134,7 +144,7 @@ impl Heist {
     ) -> Option<()> {
         let log = self.log();
         let transfer = request.intent.transfer;
-        let attempts = log.state.transfers[&transfer].attempts();
+        let attempts = log.state.transfers.get(&transfer).and_then(Transfer::attempts);
         let context = Context::of(&log.state, request.intent.wallet).ok()?.paying(request);
         let (unsigned, fee, spends) = if self.cast.has_utxos() {
             self.plan_utxos(&context, request, attempts, returns)?
@@ -151,9 +161,13 @@ impl Heist {
         };
         let is_changed =
             (self.cheats() || self.cheats()) && self.change_transaction(&mut attempt).is_some();
-        let command = match returns {
-            None => Command::AuthoriseAttempt { transfer, attempt, spends },
-            Some(returns) => Command::AuthoriseReturn {
+        let command = match (returns, spends) {
+            (None, Spends::Utxos(utxos)) if request.is_batch() && attempts.is_none() => {
+                let members = request.payouts().iter().map(|payout| payout.transfer).collect();
+                Command::AuthoriseBatch { batch: transfer, members, attempt, utxos }
+            }
+            (None, spends) => Command::AuthoriseAttempt { transfer, attempt, spends },
+            (Some(returns), _) => Command::AuthoriseReturn {
                 transfer,
                 returned: ReturnAuthorised { returns, attempt },
             },
@@ -205,12 +219,16 @@ impl Heist {
         };
         // Coins that no signed transaction spends come first, so that two payments don't exclude each other.
         let log = self.log();
-        let first = log.state.cancellations.spent_next(intent.account, intent.wallet);
+        let accounts =
+            request.payouts().iter().map(|payout| payout.account).chain([intent.account]);
+        let first: Vec<_> = accounts
+            .flat_map(|account| log.state.cancellations.spent_next(account, intent.wallet))
+            .collect();
         let mut spare: Vec<_> = coins.free.values().filter(|coin| !inputs.contains(coin)).collect();
         spare.shuffle(&mut self.random);
         if !self.cheats() {
             spare.sort_by_key(|coin| {
-                (first.contains(&*coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
+                (first.contains(&&*coin.outpoint.txid), !self.past.spent.contains(&coin.outpoint))
             });
         }
         let sum = |inputs: &[Coin]| {
@@ -223,10 +241,13 @@ impl Heist {
         let spends = Spends::Utxos(inputs.iter().map(|coin| coin.outpoint.clone()).collect());
         let plan = Plan { inputs, change, fee: Amount::new(fee) };
         let key_of = |path| key_at(intent.network, &context.key.public_key, path);
-        let built =
-            utxo::build(utxo::Chain::of(intent.network).ok()?, intent, &plan, CHANGE, key_of)
-                .ok()?;
-        Some((built.to_bytes(), plan.fee, spends))
+        let chain = utxo::Chain::of(intent.network).ok()?;
+        let built = if request.is_batch() {
+            utxo::build_batch(chain, request.payouts(), &plan, CHANGE, key_of)
+        } else {
+            utxo::build(chain, intent, &plan, CHANGE, key_of)
+        };
+        Some((built.ok()?.to_bytes(), plan.fee, spends))
     }
 
     fn plan_nonce(

@@ -1,7 +1,9 @@
 //! Measures how many complete withdrawals this machine makes per second, from the request to the
-//! signature. Uses a real server, real signers and real nodes; the request and both approvals go
+//! broadcast. Uses a real server, real signers and real nodes; the request and both approvals go
 //! through REST. Also prints which processes used the processors. On Lightning it measures until the
 //! log has the preimage, with which the payee confirms the payment, and programs approve. No speed is asserted.
+//!
+//! With `STRONGROOM_PROGRAMS=FOLDER` it measures the programs in that folder, such as those of an earlier release.
 
 #![allow(clippy::print_stdout, reason = "printing figures is what this program is for")]
 #![allow(
@@ -19,9 +21,9 @@ use strongroom_domain::Network;
 use strongroom_tests::approving::ApprovingPrograms;
 use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
 use strongroom_tests::regtest::LightningNetwork;
-use strongroom_tests::withdrawals::{Withdrawals, confirmations, raise_limit, signings};
+use strongroom_tests::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
 
-/// Measures how many withdrawals per second are signed after their request.
+/// Measures how many withdrawals per second are broadcast after their request.
 #[derive(Parser)]
 struct Arguments {
     /// `ethereum-dev` and `starknet-dev` have their key in an HSM. Two of three signers with shares sign on
@@ -32,12 +34,18 @@ struct Arguments {
     /// Withdraw an ERC-20 token instead of native coins.
     #[arg(long)]
     token: bool,
+    /// Pay many withdrawals with one transaction, on networks with UTXOs.
+    #[arg(long)]
+    payees: bool,
     /// Number of withdrawals.
     #[arg(long, default_value_t = 1000)]
     count: usize,
     /// Number of clients that send requests at the same time.
     #[arg(long, default_value_t = 32)]
     clients: usize,
+    /// Each approver signs once for up to this many withdrawals, and waits at most 40 ms for them. It needs edition 2.
+    #[arg(long, conflicts_with = "approvals", value_parser = clap::value_parser!(u8).range(1..=100))]
+    together: Option<u8>,
     /// The server's limit of requests per second for each API token. The load comes from three
     /// tokens.
     #[arg(long, default_value_t = 100_000)]
@@ -45,9 +53,9 @@ struct Arguments {
     /// Measure approvals instead: the time from the request to the durable event.
     #[arg(long)]
     approvals: bool,
-    /// Start at most this many approvals per second. Without this limit each client starts the next
-    /// approval at once, so the times show a machine under full load.
-    #[arg(long, requires = "approvals")]
+    /// Start at most this many withdrawals or approvals per second. Without this limit each client starts the next
+    /// one at once, so the times show a machine under full load.
+    #[arg(long)]
     per_second: Option<u32>,
 }
 
@@ -56,6 +64,9 @@ fn main() {
     let root = tempfile::tempdir().expect("a folder");
     let mut strongroom = Deployment::start(root.path(), Networks::with(arguments.network));
     raise_limit(&mut strongroom, arguments.requests_per_second);
+    if arguments.payees {
+        strongroom.batch(arguments.network, 100);
+    }
     let load = Withdrawals::prepare(&mut strongroom, arguments.network, arguments.count);
     let load = if arguments.token { load.of_token(&strongroom) } else { load };
     if arguments.approvals {
@@ -68,27 +79,46 @@ fn main() {
         strongroom.stop();
         return;
     }
+    withdrawals(&arguments, &strongroom, &load);
+    strongroom.stop();
+}
+
+/// The rate and the delays come from the dates in the log, so this program asks the server nothing about them.
+fn withdrawals(arguments: &Arguments, strongroom: &Deployment, load: &Withdrawals) {
+    let &Arguments { count, clients, per_second, together, .. } = arguments;
     // A profiler may wait for this line.
     println!("asking begins, server {}", strongroom.server.id());
-    let before = processor_times(&strongroom);
+    let before = processor_times(strongroom);
     let runtime = tokio::runtime::Runtime::new().expect("a runtime");
     let started = Instant::now();
-    runtime.block_on(load.make(arguments.count, arguments.clients));
-    let approved = started.elapsed();
-    // Waits until all are signed.
-    drop(signings(&strongroom, arguments.count));
-    let signed = started.elapsed();
-    let after = processor_times(&strongroom);
-    let count = arguments.count as f64;
-    println!("network            {}, token: {}", arguments.network, arguments.token);
-    println!("withdrawals        {}, {} clients", arguments.count, arguments.clients);
-    println!("all approved after {approved:?}: {:.0} a second", count / approved.as_secs_f64());
-    println!("all signed after   {signed:?}: {:.0} a second", count / signed.as_secs_f64());
-    for ((name, before), (_, after)) in before.iter().zip(&after) {
-        let spent = after.saturating_sub(*before).as_secs_f64();
-        println!("  {name:<10} {:>7.2} ms of processor a withdrawal", spent * 1000.0 / count);
+    match together {
+        Some(max) => runtime.block_on(load.make_together(count, clients, per_second, max.into())),
+        None => runtime.block_on(load.make_paced(count, clients, per_second)),
     }
-    strongroom.stop();
+    let approved = started.elapsed();
+    let times = broadcasts(strongroom, count);
+    let after = processor_times(strongroom);
+    let first_request = times.iter().map(|(request, _)| *request).min().unwrap_or_default();
+    let last_broadcast = times.iter().map(|(_, broadcast)| *broadcast).max().unwrap_or_default();
+    let duration = Duration::from_micros(last_broadcast.saturating_sub(first_request));
+    let delays = times.iter().map(|(request, broadcast)| broadcast.saturating_sub(*request));
+    let mut delays: Vec<_> = delays.map(Duration::from_micros).collect();
+    delays.sort_unstable();
+    let rate = |duration: Duration| count as f64 / duration.as_secs_f64();
+    println!("network            {}, token: {}", arguments.network, arguments.token);
+    println!("withdrawals        {count}, {clients} clients, {} together", together.unwrap_or(1));
+    println!("all approved after {approved:?}: {:.0} a second", rate(approved));
+    println!("all broadcast after {duration:?}: {:.0} a second", rate(duration));
+    let [median, p99] = [50, 99].map(|hundredths| percentile(&delays, hundredths));
+    println!("request to broadcast: median {median:?}, p99 {p99:?}");
+    for ((name, before), (_, after)) in before.iter().zip(&after) {
+        let spent_ms = after.saturating_sub(*before).as_secs_f64() * 1000.0;
+        println!("  {name:<10} {:>7.2} ms of processor a withdrawal", spent_ms / count as f64);
+    }
+}
+
+fn percentile(sorted: &[Duration], hundredths: usize) -> Duration {
+    sorted.get(sorted.len() * hundredths / 100).copied().unwrap_or_default()
 }
 
 fn approvals(arguments: &Arguments, load: &Withdrawals) {
@@ -97,11 +127,10 @@ fn approvals(arguments: &Arguments, load: &Withdrawals) {
     let begun = Instant::now();
     let mut took = runtime.block_on(load.first_approvals(count, clients, per_second));
     took.sort_unstable();
-    let part = |hundredths: usize| took.get(count * hundredths / 100).or(took.last()).copied();
     println!("approvals          {count}, {clients} clients, at most {per_second:?} a second");
     println!("with their requests {:?}", begun.elapsed());
     for hundredths in [50, 95, 99] {
-        println!("p{hundredths:<3}               {:?}", part(hundredths).unwrap_or_default());
+        println!("p{hundredths:<3}               {:?}", percentile(&took, hundredths));
     }
 }
 

@@ -174,6 +174,16 @@ impl Deployment {
         result
     }
 
+    /// Restarts the server, which then lets payments on this network wait so long for others to share a transaction.
+    pub fn batch(&mut self, network: strongroom_domain::Network, batch_ms: u64) {
+        let path = self.server.config();
+        let text = std::fs::read_to_string(&path).expect("a configuration");
+        let node = format!("[[nodes]]\nnetwork = \"{network}\"\n");
+        assert!(text.contains(&node), "{network} has no node");
+        let text = text.replace(&node, &format!("{node}batch_ms = {batch_ms}\n"));
+        self.restart_server(|_| std::fs::write(&path, text).expect("a configuration"));
+    }
+
     /// Restarts the server with an address of its own for the pages about security. Returns that address.
     pub fn serve_security_at(&mut self, port: u16) -> String {
         self.server.add(&format!("\n[pages.security]\nlisten = \"127.0.0.1:{port}\"\n"));

@@ -19,8 +19,12 @@ impl Programs {
     ///
     /// Does nothing if `STRONGROOM_BUILT` is set: `make quick-start` and `scripts/test` have built
     /// them, with other features, so a build here would compile most of the code again.
+    /// `STRONGROOM_PROGRAMS` names a folder with other programs, such as those of an earlier release.
     pub fn built() -> Self {
         static BUILT: Once = Once::new();
+        if let Some(folder) = std::env::var_os("STRONGROOM_PROGRAMS") {
+            return Self { folder: Path::new(&folder).canonicalize().expect("a folder") };
+        }
         if crate::installed::is_installed() {
             return Self { folder: "/usr/bin".into() };
         }

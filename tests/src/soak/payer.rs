@@ -52,6 +52,12 @@ pub(super) fn now() -> u64 {
     u64::try_from(since.as_micros()).expect("before the year 500000")
 }
 
+/// Whether the server's view of a proposal has this person's approval.
+fn has_approved(shown: &Value, approver: &Speaker) -> bool {
+    let mut answers = shown["proposal"]["answers"].as_array().into_iter().flatten();
+    answers.any(|answer| answer["approver"] == approver.id.as_str())
+}
+
 impl Payer {
     /// Must be called inside a Tokio runtime.
     pub(super) fn new(desk: &Desk, wallets: &[SoakWallet], patience: Duration) -> Self {
@@ -88,30 +94,83 @@ impl Payer {
             refused: None,
             repeated: 0,
         };
-        match self.request_and_approve(&mut withdrawal).await {
+        match self.request_and_approve(&mut withdrawal, number).await {
             Ok(()) => withdrawal.approved = true,
             Err(reason) => withdrawal.refused = Some(reason),
         }
         withdrawal
     }
 
-    async fn request_and_approve(&self, withdrawal: &mut SoakWithdrawal) -> Result<(), String> {
+    async fn request_and_approve(
+        &self,
+        withdrawal: &mut SoakWithdrawal,
+        number: usize,
+    ) -> Result<(), String> {
         let mut body = self.wallets[withdrawal.wallet].clone();
         body["amount"] = json!(withdrawal.amount.to_string());
         let told = self.post("/transactions", &body, &self.initiator, withdrawal).await?;
         withdrawal.transfer = Some(text(&told, "transaction"));
-        let path = format!("/approvals/{}", text(&told, "proposal"));
-        for approver in &self.approvers {
+        let proposal = text(&told, "proposal");
+        let path = format!("/approvals/{proposal}");
+        for (place, approver) in self.approvers.iter().enumerate() {
+            // The first approver signs lists for every second withdrawal, and the other one for every third.
+            if number.is_multiple_of(place + 2) {
+                self.approve_waiting(&proposal, approver, withdrawal).await?;
+                continue;
+            }
             let key = approver.key.as_ref().expect("an approver");
             let query = [("approver", approver.id.as_str()), ("answer", "approve")];
             let read = || self.http.get(format!("{}/api/v1{path}", self.url)).query(&query);
             let shown = self.insist(read, approver, withdrawal).await?;
+            // Another withdrawal's list may have had this proposal, which may even be paid by now.
+            if has_approved(&shown, approver) {
+                continue;
+            }
             let body = json!({
                 "answer": "approve",
                 "key": key.public_key().to_string(),
                 "signature": key.sign(&text(&shown, "statement")).to_string(),
             });
-            self.post(&path, &body, approver, withdrawal).await?;
+            if let Err(refusal) = self.post(&path, &body, approver, withdrawal).await
+                && !has_approved(&self.insist(read, approver, withdrawal).await?, approver)
+            {
+                return Err(refusal);
+            }
+        }
+        Ok(())
+    }
+
+    /// Approves all that waits for this approver with one signature, until that has included the proposal.
+    async fn approve_waiting(
+        &self,
+        proposal: &str,
+        approver: &Speaker,
+        withdrawal: &mut SoakWithdrawal,
+    ) -> Result<(), String> {
+        let path = "/approvals/together";
+        let key = approver.key.as_ref().expect("an approver");
+        let read_list = || self.http.get(format!("{}/api/v1{path}", self.url));
+        let read_own = || self.http.get(format!("{}/api/v1/approvals/{proposal}", self.url));
+        while !has_approved(&self.insist(read_own, approver, withdrawal).await?, approver) {
+            if Instant::now() >= self.until {
+                return Err("no list had it in the end".to_owned());
+            }
+            let shown = self.insist(read_list, approver, withdrawal).await?;
+            let Some(statement) = shown["statement"].as_str() else {
+                sleep(PAUSE).await;
+                continue;
+            };
+            let body = json!({
+                "proposals": shown["proposals"],
+                "key": key.public_key().to_string(),
+                "signature": key.sign(statement).to_string(),
+            });
+            // If one of the proposals was paid meanwhile, the list is refused, and the next one lacks it.
+            if let Err(refusal) = self.post(path, &body, approver, withdrawal).await
+                && !refusal.contains("proposal-not-open")
+            {
+                return Err(refusal);
+            }
         }
         Ok(())
     }

@@ -64,6 +64,8 @@ pub(super) fn prepare(
     let maker = strongroom.signers[POOL[0]].hsm.clone().expect("a token");
     give_twin(&maker, &mut strongroom.signers[POOL[1]]);
     let litecoin = Network::LITECOIN_REGTEST;
+    // Two withdrawals share a transaction at the usual pace, and more after an outage.
+    strongroom.batch(litecoin, 2_000);
     let ethereum = Network::ETHEREUM_DEV;
     let destinations: Vec<_> = [litecoin, ethereum, ethereum]
         .map(|network| (network, strongroom.outside_address(network)))

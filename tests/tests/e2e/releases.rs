@@ -3,14 +3,18 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Command;
+use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
-use strongroom_tests::deployment::Deployment;
+use strongroom_tests::deployment::{Deployment, Desk, Person};
 use strongroom_tests::installed::repository_file;
-use strongroom_tests::journey::{Custody, Payment, amounts, text};
+use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
 
 use super::spine::the_audit_agrees;
+
+/// Long enough for the server to see both payments that one entry approves, also on a busy machine.
+const GATHERING_MS: u64 = 10_000;
 
 #[test]
 fn the_golden_files_of_release_1_0_are_unchanged() {
@@ -45,7 +49,62 @@ fn this_build_pays_with_what_release_1_0_left_behind() {
 
     strongroom.agrees_with_its_chain(Network::LITECOIN_REGTEST);
     the_audit_agrees(&strongroom);
+
+    edition_2_brings_lists_and_batches(&mut strongroom);
+    strongroom.agrees_with_its_chain(Network::BITCOIN_REGTEST);
+    the_audit_agrees(&strongroom);
     strongroom.stop();
+}
+
+/// Two payments are requested under edition 1. Once edition 2 is approved, lists approve them and a batch pays them.
+fn edition_2_brings_lists_and_batches(strongroom: &mut Deployment) {
+    let network = Network::BITCOIN_REGTEST;
+    strongroom.batch(network, GATHERING_MS);
+    let desk = &strongroom.desk;
+    let payment = repeat_payment(strongroom, "Hot BTC", network.native_asset(), 1_000_000);
+    let (transfers, proposals): (Vec<_>, Vec<_>) = (0..2).map(|_| desk.ask(&payment)).unzip();
+    let approvers = &desk.institution.approvers[..2];
+    let path = "/approvals/together";
+    let statement_path = format!("{path}?proposals={}", proposals.join(","));
+    let send_list = |approver: &Person, statement: &str| {
+        let key = approver.approval_key();
+        let signature = key.sign(statement);
+        let list =
+            json!({ "proposals": proposals, "key": key.public_key(), "signature": signature });
+        desk.client(approver).post(path, &list)
+    };
+    assert_eq!(desk.client(&approvers[0]).get(&statement_path).refused(), "edition");
+    assert_eq!(send_list(&approvers[0], "any text").refused(), "edition");
+
+    approve_edition_2(desk);
+    for approver in approvers {
+        let statement = text(&desk.client(approver).get(&statement_path).ok(), "statement");
+        assert_eq!(send_list(approver, &statement).ok()["left_out"], json!([]));
+    }
+    let first = strongroom.settle(network, &transfers[0]);
+    let second = desk.wait_for(&transfers[1], &["confirmed"]);
+    for field in ["batch", "txid"] {
+        assert_eq!(text(&first["transaction"], field), text(&second["transaction"], field));
+    }
+    assert!(strongroom.node_knows(network, &text(&first["transaction"], "txid")));
+}
+
+/// Sends the request of docs/operate/updates.md, and approves it.
+fn approve_edition_2(desk: &Desk) {
+    let guide = std::fs::read_to_string(repository_file("docs/operate/updates.md")).unwrap();
+    let request = guide.lines().find(|line| line.contains("change-edition")).unwrap();
+    let request: Value = serde_json::from_str(request).unwrap();
+    let client = desk.initiator();
+    assert_eq!(client.get("/charter").ok()["edition"], 1);
+    // After its start, the server refuses until each signer has said which editions it knows.
+    let started = Instant::now();
+    let mut answer = client.post("/proposals", &request);
+    while answer.body["rule"] == "edition" && started.elapsed() < TIMEOUT {
+        std::thread::sleep(Duration::from_millis(100));
+        answer = client.post("/proposals", &request);
+    }
+    desk.approve(&text(&answer.ok(), "proposal"));
+    client.wait("/charter", TIMEOUT, |charter| charter["edition"] == 2);
 }
 
 /// Verifies the receipts and the proof of reserves that clients got from the release.

@@ -52,6 +52,8 @@ pub(crate) struct Faults {
     crashed: AtomicBool,
     /// Whether signers refuse to sign for proofs of reserves.
     refuses_reserves: AtomicBool,
+    /// How many more partial signatures of payments are invalid.
+    invalid_parts: AtomicUsize,
 }
 
 impl Faults {
@@ -79,6 +81,16 @@ impl Faults {
 
     pub(crate) fn refuses_reserves(&self) -> bool {
         self.refuses_reserves.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn spoil_parts(&self, count: usize) {
+        self.invalid_parts.store(count, Ordering::Relaxed);
+    }
+
+    /// Counts a partial signature. Returns `true` if it must be invalid.
+    pub(crate) fn spoils_part(&self) -> bool {
+        let count_down = |count: usize| count.checked_sub(1);
+        self.invalid_parts.fetch_update(Ordering::Relaxed, Ordering::Relaxed, count_down).is_ok()
     }
 
     /// Makes a call, whose effect is `effect`, unless it is the one that fails. Never ends if the call hangs, or if the

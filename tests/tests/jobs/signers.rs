@@ -151,6 +151,13 @@ async fn answer(frame: Frame, signer: &Signer, faults: &Faults) -> Result<Vec<u8
             let refusal = Refusal::new(Rule::SignerKey, REFUSAL);
             serde_json::to_vec(&Reply::Refused(refusal)).unwrap()
         }
+        Order::Step { work: Work::Attempt { .. }, round: 2, .. } if faults.spoils_part() => {
+            let mut reply: Reply = serde_json::from_slice(&answering.await).unwrap();
+            let Reply::Stepped { message, .. } = &mut reply else { panic!("{reply:?}") };
+            // A flipped bit could cancel out with that of another signer.
+            *message.0.last_chunk_mut().unwrap() = [7; 16];
+            serde_json::to_vec(&reply).unwrap()
+        }
         Order::BeginCeremony { .. }
         | Order::Abstain { .. }
         | Order::SignAlone { .. }

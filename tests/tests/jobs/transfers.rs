@@ -644,6 +644,38 @@ impl Scenario for Payment {
     }
 }
 
+/// Runs a payment until it is confirmed or its key is quarantined, while the first partial signatures are invalid.
+async fn pay_with_invalid_parts(count: usize) -> FaultyLog {
+    let log = FaultyLog::new(&Arc::default());
+    let payment = Payment::prepare(&log).await;
+    let log = log.reopen();
+    log.faults.spoil_parts(count);
+    let bus = Bus::open(Arc::new(log.clone()), clock).await.unwrap();
+    let mut worker = Worker::new(&bus);
+    payment.start(&bus, &mut worker);
+    let is_quarantined =
+        || bus.read(|state| state.keys.values().any(|key| key.name() == "quarantined"));
+    until(&count, &worker.handle(), || payment.is_complete(&bus) || is_quarantined()).await;
+    log
+}
+
+#[test]
+fn nobody_is_accused_of_one_invalid_partial_signature() {
+    simulate(async {
+        let log = pay_with_invalid_parts(1).await;
+        log.assert_counts(&[("key.quarantined", 0), ("transfer.attempt-signed", 1)]).await;
+    });
+}
+
+/// Both signers send one in the first session, and one of them in the second.
+#[test]
+fn a_second_invalid_session_quarantines_the_key() {
+    simulate(async {
+        let log = pay_with_invalid_parts(3).await;
+        log.assert_counts(&[("key.quarantined", 1), ("transfer.attempt-signed", 0)]).await;
+    });
+}
+
 /// A wallet that a quorum gives up for another one.
 pub(crate) struct Sweep {
     payer: PayingInstitution,

@@ -111,7 +111,7 @@ pub(crate) fn request<'a>(
         input: if chain.cash { super::cash::KEY_INPUT } else { super::KEY_PATH_INPUT },
         most_inputs: usize::MAX,
         chain,
-        destination,
+        destinations: vec![destination],
         amount: sats(amount),
         includes_fee: false,
         fee_cap: sats(chain.max_money),

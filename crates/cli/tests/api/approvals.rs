@@ -16,7 +16,8 @@ async fn request_payment(house: &House, server: &Running, maker: &str) -> String
 /// Ada's answer by the command line.
 fn approval_by_ada(house: &House, server: &Running, proposal: &str) -> Approve {
     Approve {
-        proposal: Some(proposal.parse().unwrap()),
+        proposals: vec![proposal.parse().unwrap()],
+        waiting: false,
         config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
         decline: false,
         yes: true,

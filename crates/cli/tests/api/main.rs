@@ -30,6 +30,7 @@ mod sign_in;
 mod statements;
 mod telling;
 mod terminal;
+mod together;
 mod transactions;
 mod visits;
 mod wallets;

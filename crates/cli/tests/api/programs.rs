@@ -32,7 +32,8 @@ struct LyingProxy {
     own_answers: Mutex<BTreeMap<String, (StatusCode, String)>>,
     /// The path and query of each `GET` so far.
     read: Mutex<Vec<String>>,
-    /// The `Idempotency-Key` of each `POST` so far. The program posts only signatures.
+    /// The `Idempotency-Key` of each `POST` so far. The program posts only signatures. One that
+    /// approves several proposals is here once for each.
     signed: Mutex<Vec<String>>,
 }
 
@@ -46,6 +47,8 @@ async fn pass_on(
     let path = uri.path_and_query().unwrap().to_string();
     let own_answer = proxy.own_answers.lock().unwrap().get(&path).cloned();
     let key = headers.get("idempotency-key").map(|key| key.to_str().unwrap().to_owned());
+    let sent: Value = serde_json::from_str(&body).unwrap_or_default();
+    let proposals = sent["proposals"].as_array().map_or(1, Vec::len);
     let answer = if let Some(answer) = own_answer {
         answer
     } else if path.starts_with("/orders/") {
@@ -56,7 +59,7 @@ async fn pass_on(
         (response.status(), response.text().await.unwrap())
     };
     match key {
-        Some(key) => proxy.signed.lock().unwrap().push(key),
+        Some(key) => proxy.signed.lock().unwrap().extend(vec![key; proposals]),
         None => proxy.read.lock().unwrap().push(path),
     }
     answer
@@ -247,7 +250,8 @@ impl ProxiedHouse {
 
     async fn follow_asking(&self, url: String, work: impl Future<Output = ()>) {
         let arguments = Approve {
-            proposal: None,
+            proposals: Vec::new(),
+            waiting: false,
             config: UserConfigFile { config: Some(self.house.user_config("ada", &self.proxy_url)) },
             decline: false,
             yes: false,
@@ -338,6 +342,21 @@ async fn a_program_signs_nothing_if_the_server_lies() {
     };
     proxied.follow(retries).await;
     assert_eq!(proxied.signatures(), 0);
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_signs_no_list_with_an_unchecked_entry() {
+    let proxied = ProxiedHouse::open().await;
+    let honest = proxied.request_shown("honest", 2_000_000).await;
+    // The program compares a false entry with the order, and then gets the true list from the server.
+    let changed = proxied.request_shown("changed", 1_000_000).await;
+    proxied.show(&changed.entry_path, &changed.false_entry());
+    let approval = changed.approval_naming(&changed.false_entry());
+    proxied.show(&statement_path(&changed.proposal, "approve"), &approval);
+    proxied.follow(until(|| proxied.signatures() >= 3)).await;
+    assert!(proxied.recorded_answer(&changed.proposal).await.is_null());
+    assert_eq!(proxied.recorded_answer(&honest.proposal).await, "approve");
     proxied.server.stop().await;
 }
 

@@ -177,7 +177,9 @@ impl TransferMemory {
 }
 
 fn claimed_payment(state: &State, id: TransferId) -> Option<ClaimedPayment> {
-    let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
+    // A batch's transaction is looked up once for all members, each of which has only a share of its fee.
+    let transfer = state.transfers.get(&id).filter(|transfer| transfer.batch().is_none())?;
+    let Transfer::Confirmed(payment) = transfer else { return None };
     let network = payment.attempts.request.intent.network();
     Some(ClaimedPayment {
         network,

@@ -1,6 +1,9 @@
 //! A token with a time limit for each call. A call of a PKCS#11 library can't be cancelled. So it
-//! runs on its own thread, and the caller stops waiting after the limit. While a call hangs, all
+//! runs on another thread, and the caller stops waiting after the limit. While a call hangs, all
 //! further calls fail at once, so that hanging threads don't pile up.
+//!
+//! Threads are used again, because libraries prepare each new one. On a new thread, a signature of
+//! SoftHSM takes twice as long.
 
 use std::{
     ops::Deref,
@@ -16,26 +19,36 @@ use super::{Token, TokenError};
 
 /// Clones share the same token.
 #[derive(Clone)]
-pub struct TimedToken {
+pub struct TimedToken(Arc<TokenThreads>);
+
+struct TokenThreads {
     token: Arc<Token>,
     limit: Duration,
+    /// The threads that wait for a call. There are at most as many as calls have run at the same time.
+    idle: Mutex<Vec<CallThread>>,
     /// The threads of calls that exceeded the limit.
-    hanging: Arc<Mutex<Vec<JoinHandle<()>>>>,
+    hanging: Mutex<Vec<JoinHandle<()>>>,
+}
+
+/// A thread that runs one call after the other, and ends when `calls` is dropped.
+struct CallThread {
+    calls: mpsc::Sender<Box<dyn FnOnce() + Send>>,
+    handle: JoinHandle<()>,
 }
 
 impl TimedToken {
     /// Uses idle sessions every `keep_alive` until the last clone is dropped, because firewalls
     /// drop idle connections to network HSMs.
     pub fn new(token: Arc<Token>, limit: Duration, keep_alive: Duration) -> Self {
-        let timed = Self { token, limit, hanging: Arc::default() };
-        let weak = Arc::downgrade(&timed.token);
-        let hanging = Arc::clone(&timed.hanging);
+        let threads =
+            TokenThreads { token, limit, idle: Mutex::default(), hanging: Mutex::default() };
+        let timed = Self(Arc::new(threads));
+        let weak = Arc::downgrade(&timed.0);
         thread::spawn(move || {
             loop {
                 thread::sleep(keep_alive);
-                let Some(token) = weak.upgrade() else { return };
-                let hanging = Arc::clone(&hanging);
-                if let Err(error) = (Self { token, limit, hanging }).run(Token::keep_alive) {
+                let Some(threads) = weak.upgrade() else { return };
+                if let Err(error) = Self(threads).run(Token::keep_alive) {
                     tracing::warn!(%error, "the token's idle sessions can't be used");
                 }
             }
@@ -54,9 +67,11 @@ impl TimedToken {
                 self.unavailable(format!("{hanging} earlier calls of its library still hang"))
             );
         }
+        let thread = self.take_thread()?;
         let (sender, receiver) = mpsc::channel();
-        let token = Arc::clone(&self.token);
-        let started = thread::Builder::new().name("token".to_owned()).spawn(move || {
+        let token = Arc::clone(&self.0.token);
+        // If the thread is gone, `sender` is dropped, which `receiver` reports below.
+        let _ = thread.calls.send(Box::new(move || {
             let answer = work(&token);
             // Dropped before the answer is given: the last reference finalises the library, which
             // must not happen here while the process ends.
@@ -64,31 +79,61 @@ impl TimedToken {
             if sender.send(answer).is_err() {
                 tracing::warn!("a call of the token that hung has returned");
             }
-        });
-        let call = started.map_err(|error| {
-            self.unavailable(format!("can't start a thread for the call: {error}"))
-        })?;
-        match receiver.recv_timeout(self.limit) {
-            Ok(answer) => answer,
+        }));
+        match receiver.recv_timeout(self.0.limit) {
+            Ok(answer) => {
+                self.0.idle_threads().push(thread);
+                answer
+            }
             Err(RecvTimeoutError::Disconnected) => {
                 Err(self.unavailable("the call panicked".into()))
             }
             Err(RecvTimeoutError::Timeout) => {
-                self.hanging_calls().push(call);
-                Err(self.unavailable(format!("it did not answer within {:?}", self.limit)))
+                self.hanging_calls().push(thread.handle);
+                Err(self.unavailable(format!("it did not answer within {:?}", self.0.limit)))
             }
         }
     }
 
+    /// Takes an idle thread, or starts one.
+    fn take_thread(&self) -> Result<CallThread, TokenError> {
+        if let Some(thread) = self.0.idle_threads().pop() {
+            return Ok(thread);
+        }
+        let (calls, queue) = mpsc::channel::<Box<dyn FnOnce() + Send>>();
+        let run_calls = move || queue.into_iter().for_each(|call| call());
+        let started = thread::Builder::new().name("token".to_owned()).spawn(run_calls);
+        let handle = started.map_err(|error| {
+            self.unavailable(format!("can't start a thread for the call: {error}"))
+        })?;
+        Ok(CallThread { calls, handle })
+    }
+
     /// Returns the calls that exceeded the limit and still run.
     fn hanging_calls(&self) -> MutexGuard<'_, Vec<JoinHandle<()>>> {
-        let mut calls = self.hanging.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut calls = self.0.hanging.lock().unwrap_or_else(PoisonError::into_inner);
         calls.retain(|call| !call.is_finished());
         calls
     }
 
     fn unavailable(&self, what: String) -> TokenError {
-        TokenError::TokenUnavailable { label: self.token.label().to_owned(), what }
+        TokenError::TokenUnavailable { label: self.label().to_owned(), what }
+    }
+}
+
+impl TokenThreads {
+    fn idle_threads(&self) -> MutexGuard<'_, Vec<CallThread>> {
+        self.idle.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Ends the idle threads before the library is unloaded, because a thread that ends can still run its code.
+impl Drop for TokenThreads {
+    fn drop(&mut self) {
+        for CallThread { calls, handle } in self.idle_threads().drain(..) {
+            drop(calls);
+            let _ = handle.join();
+        }
     }
 }
 
@@ -97,6 +142,6 @@ impl Deref for TimedToken {
     type Target = Token;
 
     fn deref(&self) -> &Token {
-        &self.token
+        &self.0.token
     }
 }

@@ -68,16 +68,37 @@ function checkWholeText(shown, lines, facts) {
   }
 }
 
+/// The SHA-256 of a text, if people can see all of its characters, and the server names the same hash.
+async function digestOf(text, sha256) {
+  if (HIDDEN.test(text)) throw new Error("The text has characters that people can’t see, so nothing was signed.");
+  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
+  const own = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
+  if (own !== sha256) refuse("the text on this page is not the one that the server asks you to sign");
+  return digest;
+}
+
+/// As `checked`, for the text that approves several proposals. It must be visible as a whole, and list only `chosen` ones.
+export async function checkedTogether(box, facts, chosen) {
+  const shown = box.querySelector("pre");
+  const text = shown.textContent;
+  const { sha256, approver, proposals } = box.dataset;
+  const digest = await digestOf(text, sha256);
+  const opening = `Strongroom approval statement for several proposals, version 1\n\nI, approver ${approver},\nAPPROVE all of the following.\n`;
+  if (!text.startsWith(opening)) refuse("the text does not begin as your statement with this answer");
+  const lines = text.split("\n");
+  const named = lines.filter((line) => line.startsWith("Proposal:")).map((line) => line.slice(VALUE_COLUMN).split(",")[0]);
+  if (named.join() !== proposals || !named.every((id) => chosen.includes(id))) refuse("the text is about other questions than you chose");
+  checkWholeText(shown, lines, facts);
+  return digest;
+}
+
 /// The SHA-256 of the text that `box` shows, if all of the page agrees with it; an Error otherwise.
 /// `box` holds `pre` and says in its data attributes what the server holds the text to be.
 export async function checked(box, facts) {
   const shown = box.querySelector("pre");
   const text = shown.textContent;
   const { sha256, answer, approver, proposal } = box.dataset;
-  if (HIDDEN.test(text)) throw new Error("The text has characters that people can’t see, so nothing was signed.");
-  const digest = await crypto.subtle.digest("SHA-256", new TextEncoder().encode(text));
-  const own = Array.from(new Uint8Array(digest), (byte) => byte.toString(16).padStart(2, "0")).join("");
-  if (own !== sha256) refuse("the text on this page is not the one that the server asks you to sign");
+  const digest = await digestOf(text, sha256);
   const lines = text.split("\n");
   const opening = new RegExp(`^Strongroom approval statement, version 1\n\nI, approver ${approver},\n${answer.toUpperCase()} the following\\.\n`);
   if (!opening.test(text)) refuse("the text does not begin as your statement with this answer");

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     FundsModel, TransferId,
-    decision::{holds, payment, stuck},
+    decision::{batch, holds, payment, stuck},
     transfer::{self, AbandonmentApproved, Transfer},
     wallet::{self, AccountNoncesSkipped, OutPoint},
 };
@@ -46,6 +46,9 @@ impl Question for Abandon {
 
     fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
         let id = self.transfer;
+        if let Some(batch) = state.transfer(id).batch() {
+            return batch::refuse_member(batch);
+        }
         if let Some(foreign) = &self.excluded_by {
             return exclude(state, id, foreign);
         }
@@ -151,6 +154,9 @@ fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Str
     let next_nonce = foreign.next_nonce.map_or_else(String::new, |next| {
         format!("Next nonce:   {next}, because others have used all below it\n")
     });
+    // A transaction that a restored log has lost may pay only some of a batch's members.
+    let is_batch = request.is_some_and(transfer::TransferRequest::is_batch);
+    let must_not = if is_batch { "make any of the payments below" } else { "be this payment" };
     format!(
         "GIVE UP       a payment under way that others have made impossible\n\
          By:           transaction {}, which this log didn't make\n\
@@ -158,7 +164,7 @@ fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Str
          Goes back:    all that is set aside for the payment, so it can be asked for again\n\
          {next_nonce}\
          CHECK FIRST:  all of this, with a node of your own; the transaction must be final, and \
-         must not be this payment\n",
+         must not {must_not}\n",
         foreign.transaction,
     )
 }

@@ -3,7 +3,7 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, Date, Sums,
+    AccountId, Amount, Date, ProposalId, Sums,
     account::{Cause, Claim, Command},
     cancellation,
     decision::own_node,
@@ -55,6 +55,11 @@ impl Booking {
     /// The number of accounts on both sides.
     pub fn accounts(&self) -> usize {
         self.from.len().saturating_add(self.to.len())
+    }
+
+    /// How much of each asset it moves.
+    pub(crate) fn moved(&self, state: &State) -> Sums {
+        sums(state, &self.from).unwrap_or_default()
     }
 
     /// Refuses a booking that would create or destroy money.
@@ -109,6 +114,54 @@ fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Deci
     state.ask_account(account, Command::BookTo { account, cause, amount })
 }
 
+/// The sums that the earlier bookings of one entry take from each account, and give to it.
+#[derive(Default)]
+pub(crate) struct BookedSums {
+    taken: BTreeMap<AccountId, Amount>,
+    given: BTreeMap<AccountId, Amount>,
+}
+
+impl BookedSums {
+    /// Adds a booking that was decided on the state before the entry. Refuses it, unless it would have the same events
+    /// after the earlier ones. It can't spend what they give.
+    pub(crate) fn add(
+        &mut self,
+        state: &State,
+        proposal: ProposalId,
+        booking: &Booking,
+    ) -> Result<(), Refusal> {
+        let cause = Cause::Booking { proposal, reference: booking.reference.clone() };
+        let taken = with_earlier(&self.taken, &booking.from)?;
+        let given = with_earlier(&self.given, &booking.to)?;
+        for (&account, &sum) in &taken {
+            take(state, account, sum, cause.clone())?;
+        }
+        for (&account, &sum) in &given {
+            // A credit covers a shortfall first, so two credits would both cover the same one.
+            if self.given.contains_key(&account) && !state.claim(account)?.shortfall.is_zero() {
+                return invalid(format!("an earlier booking covers the shortfall of {account}"));
+            }
+            give(state, account, sum, cause.clone())?;
+        }
+        self.taken.extend(taken);
+        self.given.extend(given);
+        Ok(())
+    }
+}
+
+/// Returns one side of a booking, with the earlier sums of its accounts added.
+fn with_earlier(
+    earlier: &BTreeMap<AccountId, Amount>,
+    side: &BTreeMap<AccountId, Amount>,
+) -> Result<BTreeMap<AccountId, Amount>, Refusal> {
+    let add = |(&account, amount): (&AccountId, &Amount)| {
+        let sum = amount.checked_add(earlier.get(&account).copied().unwrap_or_default());
+        let too_much = || invalid(format!("the sum for {account} is more than 2^128 base units"));
+        sum.map_or_else(too_much, |sum| Ok((account, sum)))
+    };
+    side.iter().map(add).collect()
+}
+
 /// Returns who must approve a booking by the policy in force.
 pub(crate) fn booking_quorums(state: &State) -> Result<Quorums, Refusal> {
     let charter = state.charter.in_force()?;
@@ -145,7 +198,7 @@ impl Question for Booking {
             order_lines(&self.reference, self.ordered)
         );
         // Writing to a String doesn't fail.
-        for (asset, sum) in sums(state, &self.from).unwrap_or_default() {
+        for (asset, sum) in self.moved(state) {
             let _ = writeln!(text, "In all:       {}", quantity(state, sum, asset));
         }
         if self.accounts() > Self::MAX_LISTED {

@@ -27,7 +27,7 @@ mod withhold;
 pub use abandon::{Abandon, ForeignTransaction};
 pub use accept_list::AcceptList;
 pub use book::Booking;
-pub(crate) use book::booking_quorums;
+pub(crate) use book::{BookedSums, booking_quorums};
 pub use clearance::ProposedClearance;
 pub use confirm_on_chain::ConfirmOnChain;
 pub use credit_difference::CreditDifference;

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     Amount, Date, Intent, PaymentRequest, Timestamp, TransferId, charter::CharterInForce,
-    decision::holds, policy::Label, proposal::Proposal, transfer::Command,
+    decision::holds, policy::Label, proposal::Proposal, transfer::BatchPayout, transfer::Command,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -176,11 +176,20 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
     };
     let intent = &request.intent;
     let (token, fees_from) = token_and_fee_payer(state, names, intent);
+    let payout = |payout: &BatchPayout| {
+        let amount = quantity(state, payout.amount, intent.asset);
+        format!("\n              {amount} to {}, transfer {}", payout.destination, payout.transfer)
+    };
+    let to = if request.is_batch() {
+        let payouts: String = request.payouts().iter().map(payout).collect();
+        format!("all payees of a batch{payouts}")
+    } else {
+        intent.destination.to_string()
+    };
     format!(
-        "Payment of:   {}\n{token}To:           {}\nOn:           {}\n{fees_from}From wallet:  {}\n\
+        "Payment of:   {}\n{token}To:           {to}\nOn:           {}\n{fees_from}From wallet:  {}\n\
          Transfer:     {id}\n",
         quantity(state, intent.amount, intent.asset),
-        intent.destination,
         intent.network(),
         names.id(Labelled::Wallet(intent.wallet)),
     )

@@ -137,7 +137,7 @@ pub(crate) struct World {
     clock: AtomicU64,
 }
 
-fn key_of(id: Uuid) -> SigningKey {
+pub(crate) fn key_of(id: Uuid) -> SigningKey {
     SigningKey::from_bytes(&Digest::of(id.as_bytes()).0)
 }
 

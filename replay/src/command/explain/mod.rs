@@ -161,8 +161,11 @@ impl Explain {
         let verifier = self.log.walk_all(|checked| {
             let leaf = checked.recorded.head.leaf;
             genesis.get_or_insert(leaf);
-            let narrator =
-                Narrator { state: checked.verifier.state(), charter: checked.verifier.charter()? };
+            let narrator = Narrator {
+                state: checked.verifier.state(),
+                charter: checked.verifier.charter()?,
+                command: &checked.recorded.command,
+            };
             let mut chapter = None;
             let mut facts = Vec::new();
             for recorded_event in checked.recorded.each() {

@@ -2,9 +2,9 @@
 //! line says what happened, and the others give details.
 
 use strongroom_domain::{
-    Amount, Asset, Bytes, PersonId, State,
+    Amount, Asset, Bytes, Command, PersonId, State,
     account::JournalEntry,
-    approval_key::ApprovalKey,
+    approval_key::{ApprovalKey, Evidence},
     charter::CharterInForce,
     freeze::FreezeEvent,
     labels::Labelled,
@@ -18,6 +18,8 @@ use strongroom_replay::ledger_account;
 pub(super) struct Narrator<'a> {
     pub(super) state: &'a State,
     pub(super) charter: &'a CharterInForce,
+    /// The entry's command.
+    pub(super) command: &'a Command,
 }
 
 impl Narrator<'_> {
@@ -68,11 +70,14 @@ impl Narrator<'_> {
         match event {
             ProposalEvent::Opened(opened) => self.opened(opened),
             ProposalEvent::Vetoed(vetoed) => format!("{} vetoed it.", self.person(vetoed.person)),
-            ProposalEvent::Approved(answer) => {
-                self.answer("approved", answer.approver, &answer.key, answer.evidence.signature())
-            }
+            ProposalEvent::Approved(answer) => self.answer(
+                "approved",
+                answer.approver,
+                &answer.key,
+                answer.evidence_in(self.command),
+            ),
             ProposalEvent::Declined(answer) => {
-                self.answer("declined", answer.approver, &answer.key, answer.evidence.signature())
+                self.answer("declined", answer.approver, &answer.key, Some(&answer.evidence))
             }
             ProposalEvent::QuorumReached(reached) => {
                 format!("The quorum was reached by {} approvals.", reached.approvers.len())
@@ -91,7 +96,15 @@ impl Narrator<'_> {
         }
     }
 
-    fn answer(self, verb: &str, approver: PersonId, key: &Bytes, signature: &Bytes) -> String {
+    fn answer(
+        self,
+        verb: &str,
+        approver: PersonId,
+        key: &Bytes,
+        evidence: Option<&Evidence>,
+    ) -> String {
+        let signature =
+            evidence.map(|evidence| evidence.signature().to_string()).unwrap_or_default();
         let kind =
             match self.charter.people.get(&approver).and_then(|person| person.approval_key(key)) {
                 None | Some(ApprovalKey::Ed25519 { .. }) => "Ed25519",

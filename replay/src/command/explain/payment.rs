@@ -8,8 +8,8 @@ use strongroom_domain::{
     deposit::BlockRef,
     labels::Labelled,
     transfer::{
-        AttemptAuthorised, AttemptRefused, Confirmed, Move, Requested, ReturnAuthorised,
-        ReturnPurpose, TransferEvent,
+        AttemptAuthorised, AttemptRefused, BatchFormed, BatchPayout, Batched, Confirmed, Move,
+        Requested, ReturnAuthorised, ReturnPurpose, TransferEvent,
     },
     wallet::WalletEvent,
 };
@@ -27,6 +27,14 @@ impl PaymentNarrator<'_> {
         match event {
             TransferEvent::Requested(requested) => self.request(requested),
             TransferEvent::MoveRequested(requested) => self.internal_move(&requested.internal),
+            TransferEvent::BatchFormed(formed) => self.batch(formed),
+            TransferEvent::Batched(Batched { batch }) => format!(
+                "A batch pays it together with others, so the fees below are its share. For the \
+                 transactions run: explain {batch}."
+            ),
+            TransferEvent::Unbatched(_) => {
+                "Its signers promised never to sign its batch, so it is paid alone.".into()
+            }
             TransferEvent::Refused(refused) => {
                 format!("It was refused: rule {}: {}", refused.rule, refused.reason)
             }
@@ -165,6 +173,16 @@ impl PaymentNarrator<'_> {
             lines.push(format!("After the approval it waits {} s.", decision.delay_s));
         }
         lines.join("\n")
+    }
+
+    fn batch(&self, formed: &BatchFormed) -> String {
+        let payout = |BatchPayout { transfer, destination, amount, .. }: &BatchPayout| {
+            let amount = self.narrator.quantity(*amount, self.intent.asset);
+            format!("Transfer {transfer} pays {amount} to {destination}.")
+        };
+        let cap = self.fee(formed.intent.fee_cap);
+        let heading = format!("The server pays these with one transaction, for at most {cap}.");
+        with_details(heading, formed.payouts.iter().map(payout))
     }
 
     fn internal_move(&self, internal: &Move) -> String {

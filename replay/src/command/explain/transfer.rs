@@ -2,14 +2,14 @@
 //! the accounts and wallets that pay.
 
 use super::{ChapterTitle, Fact, Narrator, Story, SubjectState, payment::PaymentNarrator};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use strongroom_domain::{
-    Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
+    Command, Event, FreezeId, Head, Intent, ProposalId, RecordedEvent, State, Stream, TransferId,
     clearance::{About, Author, ClearanceEvent, Verdict},
     clearance_status,
     freeze::FreezeEvent,
-    proposal::{Answers, ProposalEvent},
-    statement::{self, Answer, ProposalContext},
+    proposal::{Answers, Opened, ProposalEvent, Subject},
+    statement::{self, Answer, ListedProposal, ProposalContext},
     transfer::{AttemptFound, AttemptSigned, Transfer, TransferEvent},
 };
 
@@ -21,6 +21,11 @@ pub(super) struct TransferStory {
     proposal: Option<ProposalId>,
     /// The entry that opened the proposal, and the proposal before any answer.
     opened: Option<(Head, Answers)>,
+    /// The open bookings, and the entries that opened them. An entry can approve the transfer together with a booking,
+    /// which the state after that entry has forgotten.
+    bookings: BTreeMap<ProposalId, (Head, Opened)>,
+    /// The statement of the current entry, if that approves the transfer together with others.
+    signed_together: Option<String>,
     transaction: Option<String>,
     /// Freezes that stop the transfer and were not lifted.
     frozen_by: BTreeSet<FreezeId>,
@@ -29,6 +34,10 @@ pub(super) struct TransferStory {
 impl Story for TransferStory {
     fn tell(&mut self, narrator: Narrator<'_>, recorded_event: RecordedEvent<'_>) -> Option<Fact> {
         let RecordedEvent { stream, event, .. } = recorded_event;
+        if recorded_event.number == 1 {
+            self.signed_together = self.statement_together(narrator);
+        }
+        self.note_booking(narrator.state, recorded_event);
         self.note(narrator.state, recorded_event);
         let intent = self.intent.as_ref()?;
         let payment = PaymentNarrator { narrator, intent };
@@ -80,6 +89,8 @@ impl TransferStory {
             intent: None,
             proposal: None,
             opened: None,
+            bookings: BTreeMap::new(),
+            signed_together: None,
             transaction: None,
             frozen_by,
         }
@@ -102,11 +113,47 @@ impl TransferStory {
             self.intent = Some(requested.intent.clone());
         } else if let TransferEvent::MoveRequested(requested) = event {
             self.intent = Some(requested.intent.clone());
+        } else if let TransferEvent::BatchFormed(formed) = event {
+            self.intent = Some(formed.intent.clone());
         } else if let TransferEvent::AttemptSigned(AttemptSigned { transaction, .. })
         | TransferEvent::AttemptFound(AttemptFound { transaction, .. }) = event
         {
             self.transaction = Some(transaction.clone());
         }
+    }
+
+    fn note_booking(&mut self, state: &State, recorded_event: RecordedEvent<'_>) {
+        let Stream::Proposal(id) = recorded_event.stream else { return };
+        if let Event::Proposal(ProposalEvent::Opened(opened)) = recorded_event.event
+            && matches!(opened.subject, Subject::Book(_))
+        {
+            self.bookings.insert(id, (recorded_event.head, opened.clone()));
+        } else if !state.opened_at.contains_key(&id) {
+            self.bookings.remove(&id);
+        }
+    }
+
+    /// Writes the statement of an entry that approves the transfer together with others. `None` for other entries.
+    fn statement_together(&self, narrator: Narrator<'_>) -> Option<String> {
+        let Command::ApproveTogether { proposals, approver, .. } = narrator.command else {
+            return None;
+        };
+        if !proposals.contains(&self.proposal?) {
+            return None;
+        }
+        let state = narrator.state;
+        let mut list = Vec::new();
+        for &proposal in proposals {
+            let (opened_at, opened) = if let Some((head, booking)) = self.bookings.get(&proposal) {
+                (*head, booking)
+            } else {
+                let answers = state.proposals.get(&proposal)?.answers()?;
+                (*state.opened_at.get(&proposal)?, &answers.opened)
+            };
+            let context = ProposalContext { log: narrator.charter.log, proposal, opened_at };
+            list.push(ListedProposal { context, opened });
+        }
+        Some(statement::approval_together(state, &list, *approver))
     }
 
     /// Writes the statement again that was signed with an answer, because the log has only the signature.
@@ -118,6 +165,9 @@ impl TransferStory {
         } else {
             return None;
         };
+        if let Command::ApproveTogether { .. } = narrator.command {
+            return self.signed_together.clone();
+        }
         let (opened_at, answers) = self.opened.as_ref()?;
         let log = narrator.charter.log;
         let context = ProposalContext { log, proposal: self.proposal?, opened_at: *opened_at };
@@ -144,10 +194,13 @@ const fn chapter(event: &TransferEvent) -> ChapterTitle {
     match event {
         TransferEvent::Requested(_)
         | TransferEvent::MoveRequested(_)
+        | TransferEvent::BatchFormed(_)
         | TransferEvent::Refused(_)
         | TransferEvent::Cleared(_) => ChapterTitle::Request,
         TransferEvent::Approved(_) => ChapterTitle::Approval,
         TransferEvent::AttemptAuthorised(_)
+        | TransferEvent::Batched(_)
+        | TransferEvent::Unbatched(_)
         | TransferEvent::AttemptSigned(_)
         | TransferEvent::AttemptFound(_)
         | TransferEvent::ReturnAuthorised(_)

@@ -279,7 +279,8 @@ fn signing(
     place: Place,
 ) -> PreparedReceiver {
     let payloads = vec![SigningPayload { path, message: vec![7; 32] }];
-    let session = SigningSession { id: [9; 32], signers: [1, 2].into(), payloads };
+    let session =
+        SigningSession { id: [9; 32], signers: [1, 2].into(), payloads, verifies_own_part: true };
     let begin = |share: &Arc<dyn KeyShare>| share.start_signing(&session).unwrap();
     let started = shares.iter().take(2).map(begin).collect();
     let last = if protocol == Protocol::Dkls23Secp256k1 { 3 } else { 2 };

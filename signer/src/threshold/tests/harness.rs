@@ -225,7 +225,7 @@ pub(crate) fn change(
 
 pub(crate) fn session(signers: &[u16], id: u8, payloads: &[SigningPayload]) -> SigningSession {
     let signers = signers.iter().copied().collect();
-    SigningSession { id: [id; 32], signers, payloads: payloads.to_vec() }
+    SigningSession { id: [id; 32], signers, payloads: payloads.to_vec(), verifies_own_part: true }
 }
 
 /// Runs a signing session. Returns what the server combines, or each signer's error.

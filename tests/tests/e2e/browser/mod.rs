@@ -20,3 +20,4 @@ mod people;
 mod policy;
 mod review;
 mod security;
+mod together;

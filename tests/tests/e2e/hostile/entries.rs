@@ -4,11 +4,13 @@
 //! A *lie* adds entries to a copy of the honest log. `catalogue/` has the answer to each.
 
 use ed25519_dalek::SigningKey;
-use strongroom_domain::proposal::{ProposalEvent, QuorumReached};
+use strongroom_domain::proposal::{Approved, ProposalEvent, QuorumReached};
 use strongroom_domain::protocol::{LogEntry, Reply};
 use strongroom_domain::statement::Answer;
 use strongroom_domain::transfer::{self, TransferEvent};
-use strongroom_domain::{Command, Head, Network, Stream, Timestamp};
+use strongroom_domain::{
+    Command, Head, Network, ProposalId, Stream, Timestamp, statement_together,
+};
 
 use super::catalogue::{Expected, answers, expected};
 use super::forge::{Forge, clock};
@@ -234,6 +236,46 @@ fn forged_answers() -> Vec<(&'static str, Lie)> {
     ]
 }
 
+/// Writes an approval of the proposals in `named` without checking it. The approver has signed for those in `signed`.
+fn force_list(forge: &mut Forge, signed: &[ProposalId], named: &[ProposalId]) {
+    let people = forge.people.clone();
+    let person = &people.approvers[1];
+    let approver = person.id;
+    let text = statement_together(&forge.state, signed, approver).unwrap();
+    let key = public(&person.key);
+    let approval = Approved { approver, key: key.clone(), evidence: None, program: false };
+    let event =
+        |id: &ProposalId| (Stream::Proposal(*id), ProposalEvent::from(approval.clone()).into());
+    let evidence = evidence(&person.key, &text);
+    let command = Command::ApproveTogether { proposals: named.to_vec(), approver, key, evidence };
+    forge.write(command, named.iter().map(event).collect());
+}
+
+/// Approvals of several proposals that no approver gave.
+fn forged_lists() -> Vec<(&'static str, Lie)> {
+    vec![
+        ("answer-list-with-another-proposal", |forge, custody| {
+            let before = forge.head();
+            let proposals = [custody.ask(forge).proposal, custody.ask(forge).proposal];
+            force_list(forge, &proposals[..1], &proposals);
+            written(forge, before)
+        }),
+        ("answer-list-with-proposal-twice", |forge, custody| {
+            let before = forge.head();
+            let proposal = custody.ask(forge).proposal;
+            force_list(forge, &[proposal], &[proposal, proposal]);
+            written(forge, before)
+        }),
+        ("answer-list-counted-twice", |forge, custody| {
+            let before = forge.head();
+            let proposals = [custody.ask(forge).proposal, custody.ask(forge).proposal];
+            force_list(forge, &proposals, &proposals);
+            force_list(forge, &proposals, &proposals);
+            written(forge, before)
+        }),
+    ]
+}
+
 /// Sends each false log to the first signer, and brings it to the offline one on a medium. The first one must still
 /// sign an honest payment afterwards.
 pub(super) fn tell(lies: Vec<(&'static str, Lie)>) {
@@ -278,4 +320,9 @@ fn a_broken_chain_is_not_followed() {
 #[test]
 fn signers_stop_at_forged_approvals() {
     tell(forged_answers());
+}
+
+#[test]
+fn signers_stop_at_forged_lists() {
+    tell(forged_lists());
 }

@@ -314,7 +314,7 @@ impl Forge {
         let evidence = evidence(signed, text);
         let shown = key.clone();
         let proof = evidence.clone();
-        let event = Approved { approver, key: shown, evidence: proof, program: false };
+        let event = Approved { approver, key: shown, evidence: Some(proof), program: false };
         let command = Command::AnswerProposal { proposal, answer, approver, key, evidence };
         self.force(command, Stream::Proposal(proposal), ProposalEvent::from(event));
     }

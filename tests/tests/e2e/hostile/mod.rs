@@ -15,6 +15,8 @@
 
 // Transactions that differ from what people approved.
 mod attempts;
+// Batches that pay something else, or a member twice.
+mod batches;
 // Every case, with the answer that a signer must give.
 mod catalogue;
 // Key ceremonies without a quorum, or with altered messages.

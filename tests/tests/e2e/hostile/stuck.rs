@@ -49,7 +49,7 @@ fn honest_parent(c: &Custody, request: &TransferRequest, coin: &Coin) -> Bytes {
 }
 
 /// An honest cancellation of a payment of this UTXO, and its fee.
-fn cancellation(c: &Custody, coin: &Coin) -> (Bytes, u128) {
+pub(super) fn cancellation(c: &Custody, coin: &Coin) -> (Bytes, u128) {
     let chain = utxo::Chain::of(c.network).unwrap();
     let cap = Amount::new(FEE_CAP);
     let replaced = Some(Amount::new(MORE));

@@ -168,7 +168,7 @@ fn a_key_of_several_signers_needs_more_than_a_majority() {
 }
 
 /// A certificate that two of the quorum sign, to continue the log from the end of `forge`.
-fn certificate(forge: &Forge, abandoned: Head) -> LogResumed {
+pub(super) fn certificate(forge: &Forge, abandoned: Head) -> LogResumed {
     let standing = forge.state.charter.in_force().unwrap();
     let log = standing.log;
     let number = standing.resumptions + 1;
@@ -183,7 +183,7 @@ fn certificate(forge: &Forge, abandoned: Head) -> LogResumed {
 }
 
 /// Runs `strongroom-signer resume`, as an operator does.
-fn resume(world: &World, signer: usize, certificate: &LogResumed) -> bool {
+pub(super) fn resume(world: &World, signer: usize, certificate: &LogResumed) -> bool {
     let data = &world.signers[signer].data;
     let file = data.with_extension("certificate.json");
     std::fs::write(&file, serde_json::to_vec_pretty(certificate).unwrap()).unwrap();

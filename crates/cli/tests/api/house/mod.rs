@@ -10,7 +10,7 @@ mod server;
 mod witnesses;
 
 pub(crate) use browser::{Browser, Reply};
-pub(crate) use founding::{PEOPLE, Template, key_config, person, say, write_private};
+pub(crate) use founding::{PEOPLE, Template, approval_key, key_config, person, say, write_private};
 pub(crate) use people::{TestClock, approve};
 pub(crate) use server::{Running, payment};
 pub(crate) use witnesses::Witnesses;

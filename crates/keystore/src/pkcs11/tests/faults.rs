@@ -307,6 +307,20 @@ impl Locks {
 }
 
 #[test]
+fn calls_share_a_thread_until_one_panics() {
+    with_token("faults::calls_share_a_thread_until_one_panics", |home| {
+        let never = Duration::from_hours(1);
+        let token = TimedToken::new(Arc::new(open(home)), never, never);
+        let calling_thread = || token.run(|_| Ok(thread::current().id())).unwrap();
+        let first = calling_thread();
+        assert_eq!(calling_thread(), first);
+        let panicked = token.run::<()>(|_| panic!("a bug")).unwrap_err();
+        assert!(panicked.to_string().contains("panicked"), "{panicked}");
+        assert_ne!(calling_thread(), first);
+    });
+}
+
+#[test]
 fn a_hanging_token_is_unavailable_until_it_answers_again() {
     let name = "faults::a_hanging_token_is_unavailable_until_it_answers_again";
     with_token(name, |home| {

@@ -128,4 +128,18 @@ pub(super) const GROUPS: &[Group] = &[
         "cosigners-coin-of-another-transfer" => Refused(SignerIntentMismatch), "a coin more, which another transfer spends";
         "cosigners-transaction-of-a-shared-wallet-for-one-key" => Refused(SignerIntentMismatch), "a multisig transaction for a wallet of one key";
     },
+    group! { "batch", "A batch of approved payments that does something else, or pays one twice":
+        "batch-pays-a-stranger" => Refused(SignerIntentMismatch), "a stranger instead of a member's payee";
+        "batch-pays-one-of-two-equal-members" => Refused(SignerIntentMismatch), "one output for two members with the same address and amount";
+        "batch-moves-money-between-members" => Refused(SignerIntentMismatch), "the right sum, divided otherwise";
+        "batch-with-an-output-more" => Refused(SignerIntentMismatch), "one output more";
+        "batch-costs-more-than-stated" => Refused(SignerIntentMismatch), "a higher fee than stated";
+        "batch-member-alone" => Refused(WalletReserved), "a member asked for by its own id";
+        "batch-member-frozen-since" => Refused(Frozen), "a member that was frozen after it joined";
+        "batch-after-an-abstention" => Refused(SignerAttemptConsumed), "the batch after the signer promised not to sign it";
+        "batch-abstention-after-a-hidden-signature" => Refused(SignerAttemptConsumed), "an abstention after a signature that the log lacks, which would free the members";
+        "batch-lost-member-alone" => Refused(SignerAttemptConsumed), "a member of a signed batch that a restored log lacks, alone with other UTXOs";
+        "batch-lost-member-in-another-batch" => Refused(SignerAttemptConsumed), "the same in another batch";
+        "batch-lost-member-cancelled" => Refused(SignerAttemptConsumed), "the cancellation of that other batch, which would free its money";
+    },
 ];

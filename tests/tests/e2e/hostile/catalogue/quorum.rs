@@ -22,6 +22,9 @@ pub(super) const GROUPS: &[Group] = &[
         "answer-quorum-after-one-approval" => Stops(LogUnlawful), "a quorum after one approval";
         "answer-transfer-approved-by-nobody" => Stops(LogUnlawful), "a transfer approved by nobody";
         "answer-approval-after-no-of-two" => Stops(ProposalNotOpen), "an approval after the no of two";
+        "answer-list-with-another-proposal" => Stops(ApprovalSignature), "the approval of a list, for a list with one more proposal";
+        "answer-list-with-proposal-twice" => Stops(AlreadyAnswered), "a list that names a proposal twice";
+        "answer-list-counted-twice" => Stops(LogUnlawful), "the approval of a list counted twice";
     },
     group! { "power", "Powers that nobody gave":
         "power-policy-that-no-quorum-set" => Stops(ProposalNotOpen), "a policy that no quorum set";

@@ -1,0 +1,200 @@
+//! Approvals of several transfers and bookings with one signature. Both operations use only the state in memory, so
+//! they never wait for the reports.
+
+use std::collections::BTreeSet;
+
+use serde::Deserialize;
+use serde_json::Value;
+use strongroom_commands::Outcome;
+use strongroom_domain::{
+    Bytes, Command, MAX_TOGETHER, PersonId, ProposalId, Refusal, State, Stream, TextError,
+    Timestamp, approval_key::Evidence, can_approve_together, charter::Role, check_together_edition,
+    statement_together, why_left_out,
+};
+use utoipa::{IntoParams, ToSchema};
+
+use super::{
+    Application, Call, Caller, Failure, Operation,
+    approvals::either_evidence,
+    operation::{get_with_query, post},
+    views,
+};
+use crate::authorisation::Load;
+
+const _: () = assert!(MAX_TOGETHER == 100, "the descriptions in this file contain this number");
+
+/// The operations of this file.
+pub(super) fn operations() -> Vec<Operation> {
+    let path = "/api/v1/approvals/together";
+    vec![
+        get_with_query(
+            "read-statement-together",
+            path,
+            |application, call: Call<ChosenProposals>| async move {
+                let chosen = call.request.ids()?;
+                application.statement_together(&call.caller, chosen.as_deref()).await
+            },
+        )
+        .says(
+            "Returns the text with which the caller approves several transfers and bookings.",
+            "It needs edition 2 of the log. Proposals that the caller can't approve now are left out.",
+        )
+        .roles(&[Role::Approver])
+        .under_load(Load::BeforeOthers)
+        .pages(&["/approvals/together"]),
+        post("approve-together", path, Application::approve_together)
+            .says(
+                "Records the caller's approval of several transfers and bookings.",
+                "The caller signs the text that `GET /api/v1/approvals/together` returns. An approval \
+                 that can't count any more is left out, and the others count. If a proposal was \
+                 closed meanwhile, the rule `proposal-not-open` refuses all: read the text again, \
+                 and sign that.",
+            )
+            // It needs no step-up, because it is signed with an approval key.
+            .roles(&[Role::Approver])
+            .under_load(Load::BeforeOthers),
+    ]
+}
+
+/// The proposals that the text shall list.
+#[derive(Deserialize, IntoParams)]
+#[serde(deny_unknown_fields)]
+#[into_params(parameter_in = Query)]
+struct ChosenProposals {
+    /// Up to 100 ids, separated by commas. Default: the oldest 100 that wait for the caller.
+    #[param(example = "0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f")]
+    proposals: Option<String>,
+}
+
+impl ChosenProposals {
+    fn ids(&self) -> Result<Option<Vec<ProposalId>>, Failure> {
+        let ids = self.proposals.as_ref().map(|text| text.split(',').map(str::parse).collect());
+        let ids: Result<_, TextError> = ids.transpose();
+        ids.map_err(|error| Failure::Malformed(format!("`proposals`: {error}")))
+    }
+}
+
+/// An approval of several proposals, signed with the person's own key. It has a `signature` or `evidence`, not both.
+#[derive(Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+struct ApproveTogether {
+    /// The proposals that the text lists, in its order.
+    #[schema(value_type = Vec<String>)]
+    proposals: Vec<ProposalId>,
+    /// The public key with which the person signs, in hex. The charter must contain it.
+    #[schema(value_type = String)]
+    key: Bytes,
+    /// The signature over the whole text, in hex. For Ed25519 and P-256 keys.
+    #[serde(default)]
+    #[schema(value_type = Option<String>)]
+    signature: Option<Bytes>,
+    /// The signature in another form, such as the answer of a passkey.
+    #[serde(default)]
+    #[schema(value_type = Option<views::ApprovalEvidence>)]
+    evidence: Option<Evidence>,
+}
+
+impl Application {
+    /// Returns the statement about those of the chosen proposals that the caller can approve. Without a choice, it is
+    /// about the oldest that wait for the caller.
+    pub async fn statement_together(
+        &self,
+        caller: &Caller,
+        chosen: Option<&[ProposalId]>,
+    ) -> Result<views::StatementTogether, Failure> {
+        if chosen.is_some_and(|ids| ids.len() > MAX_TOGETHER) {
+            return Err(Failure::Malformed(format!("name at most {MAX_TOGETHER} proposals")));
+        }
+        let now = self.bus().now();
+        let statement = self.bus().read(|state| statement_view(state, chosen, caller.person, now));
+        // The text names entries by their hashes. Until they are durable, a crash can put others in their place.
+        self.bus().durable().await;
+        Ok(statement?)
+    }
+
+    async fn approve_together(
+        self,
+        call: Call<ApproveTogether>,
+    ) -> Result<views::ApprovedTogether, Failure> {
+        let Call { caller, request, once, .. } = call;
+        let ApproveTogether { proposals, key, signature, evidence } = request;
+        let evidence = either_evidence(signature, evidence)?;
+        self.refuse_foreign_passkey(&caller, &key)?;
+        let approver = caller.person;
+        let command =
+            Command::ApproveTogether { proposals: proposals.clone(), approver, key, evidence };
+        let outcome = self.execute(&caller, once, command, Value::Null).await?;
+        let recorded = proposals_with(&outcome, "proposal.approved");
+        let now = self.bus().now();
+        // The entry doesn't say why an approval is missing, so the reasons are those of this moment.
+        let left_out = self.bus().read(|state| {
+            let missing = proposals.iter().filter(|id| !recorded.contains(id));
+            missing.map(|id| left_out_view(*id, why_left_out(state, *id, approver, now))).collect()
+        });
+        Ok(views::ApprovedTogether {
+            approver: approver.to_string(),
+            approved: as_texts(&recorded),
+            quorums_reached: as_texts(&proposals_with(&outcome, "proposal.quorum-reached")),
+            left_out,
+            position: outcome.position,
+        })
+    }
+}
+
+fn statement_view(
+    state: &State,
+    chosen: Option<&[ProposalId]>,
+    approver: PersonId,
+    now: Timestamp,
+) -> Result<views::StatementTogether, Refusal> {
+    check_together_edition(state)?;
+    let mut proposals =
+        if chosen.is_none() { oldest_waiting(state, approver, now) } else { Vec::new() };
+    let mut left_out = Vec::new();
+    for &id in chosen.unwrap_or_default() {
+        match can_approve_together(state, id, approver, now) {
+            Ok(()) => proposals.push(id),
+            Err(refusal) => left_out.push(left_out_view(id, refusal)),
+        }
+    }
+    let statement =
+        (!proposals.is_empty()).then(|| statement_together(state, &proposals, approver));
+    Ok(views::StatementTogether {
+        approver: approver.to_string(),
+        proposals: as_texts(&proposals),
+        statement: statement.transpose()?,
+        left_out,
+    })
+}
+
+/// Returns the oldest proposals that the person can approve together. It doesn't search the approved transfers, because
+/// a busy server has thousands that wait for their blocks.
+fn oldest_waiting(state: &State, person: PersonId, now: Timestamp) -> Vec<ProposalId> {
+    let transfers = state.waiting_transfers.iter().filter_map(|(_, id)| state.transfers.get(id));
+    let of_transfers = transfers.filter_map(|transfer| transfer.request()?.proposal);
+    let open = of_transfers.chain(state.open_proposals.iter().map(|(_, id)| *id));
+    let by_age: BTreeSet<_> =
+        open.filter_map(|id| Some((state.opened_at.get(&id)?.position, id))).collect();
+    let ids = by_age.into_iter().map(|(_, id)| id);
+    let waiting = ids.filter(|id| can_approve_together(state, *id, person, now).is_ok());
+    waiting.take(MAX_TOGETHER).collect()
+}
+
+/// Returns the proposals that got an event of this kind.
+fn proposals_with(outcome: &Outcome, kind: &str) -> BTreeSet<ProposalId> {
+    let events = outcome.events.iter().filter(|happened| happened.event == kind);
+    let ids = events.filter_map(|happened| {
+        let Ok(Stream::Proposal(id)) = happened.stream.parse() else { return None };
+        Some(id)
+    });
+    ids.collect()
+}
+
+fn as_texts<'a>(ids: impl IntoIterator<Item = &'a ProposalId>) -> Vec<String> {
+    ids.into_iter().map(ToString::to_string).collect()
+}
+
+fn left_out_view(proposal: ProposalId, refusal: Refusal) -> views::LeftOutProposal {
+    let Refusal { rule, reason } = refusal;
+    views::LeftOutProposal { proposal: proposal.to_string(), rule: rule.id().to_owned(), reason }
+}

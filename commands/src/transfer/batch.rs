@@ -1,0 +1,118 @@
+//! Joins approved transfers of a wallet into a batch. From its first attempt on, a batch takes the same steps as any
+//! transfer, and its members take none. Until then nothing is in the log, so after a crash the transfers are simply
+//! gathered again.
+
+use super::{Transfers, plan::build_first_attempt, trusted_holders};
+use crate::worker::{Next, StepError, Wait, after};
+use std::collections::BTreeSet;
+use strongroom_chains::{Estimate, Payer, Planned, Quote, family};
+use strongroom_domain::{
+    Command, Refusal, Spends, State, Timestamp, TransferId,
+    audit::check_member,
+    check_batchable, form_batch,
+    transfer::{AttemptAuthorised, MAX_MEMBERS, Transfer, TransferRequest},
+};
+
+/// The transfers of a wallet that wait for its next batch.
+#[derive(Default)]
+pub(super) struct Gathering {
+    waiting: BTreeSet<TransferId>,
+    /// When the first of them has waited long enough.
+    ends_at: Option<Timestamp>,
+    /// Transfers that got into no batch. Each is planned alone once, and is gathered again if that has to wait.
+    alone: BTreeSet<TransferId>,
+}
+
+/// Whether the rules let a transfer join a batch, and it would do no harm there. Others would pay the fee of one whose
+/// cap is too low for a transaction of its own, and nodes reject a whole transaction for one output of dust.
+fn suits_batch(state: &State, id: TransferId, quote: &Quote) -> Option<bool> {
+    let intent = &check_batchable(state, id).ok()?.intent;
+    let holding = state.wallets.get(&intent.wallet)?.holding().ok()?;
+    let key = state.keys.get(&holding.key)?.active().ok()?;
+    let family = family(intent.network()).ok()?;
+    let min_amount = family.least_payment(intent.asset, &intent.destination).ok()?;
+    Some(intent.fee_cap >= family.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
+}
+
+fn is_approved(state: &State, id: TransferId) -> bool {
+    matches!(state.transfers.get(&id), Some(Transfer::Approved(_)))
+}
+
+impl Transfers {
+    /// Lets an approved transfer wait for others, and forms their batch once it is full or its time is over. Returns
+    /// `None` if the transfer must be paid alone.
+    pub(super) async fn gather(
+        &self,
+        id: TransferId,
+        request: &TransferRequest,
+        quote: &Quote,
+    ) -> Result<Option<Next>, StepError> {
+        let wallet = request.intent.wallet;
+        let Some(delay) = self.nodes.batch_delays.get(&request.intent.network()) else {
+            return Ok(None);
+        };
+        // The lock keeps other steps from choosing the same transfers or funds.
+        let lock = self.planning_lock(wallet);
+        let mut gathering = lock.lock().await;
+        // A batch may have taken the transfer while this step waited for the lock.
+        if !self.bus.read(|state| is_approved(state, id)) {
+            return Ok(Some(Next::Continue));
+        }
+        let suits = gathering.waiting.contains(&id)
+            || self.bus.read(|state| suits_batch(state, id, quote)) == Some(true);
+        if gathering.alone.remove(&id) || !suits {
+            return Ok(None);
+        }
+        gathering.waiting.insert(id);
+        let now = self.bus.now();
+        let ends_at = *gathering.ends_at.get_or_insert_with(|| after(now, *delay));
+        if now < ends_at && gathering.waiting.len() < MAX_MEMBERS {
+            let reason = "it waits for other payments that can share its transaction";
+            return Ok(Some(Next::Wait(Wait::new(reason).until(ends_at))));
+        }
+        if let Some(next) = self.derive_change_address(wallet).await? {
+            return Ok(Some(next));
+        }
+        // Checks each transfer as signers will, so that a bad one doesn't get in the others' way.
+        let is_good = |id: &TransferId| {
+            self.bus
+                .read(|state| is_approved(state, *id) && check_member(state, *id, now, now).is_ok())
+        };
+        let members: Vec<_> =
+            gathering.waiting.iter().copied().filter(is_good).take(MAX_MEMBERS).collect();
+        if members.len() > 1 {
+            // Whatever is wrong, the plan of each single transfer finds out whom it concerns, and tells them.
+            if let Err(error) = self.authorise_batch(members).await {
+                tracing::info!(%wallet, %error, "there is no batch: its transfers are paid alone");
+            }
+        }
+        let Gathering { waiting, ends_at, alone } = &mut *gathering;
+        *ends_at = None;
+        alone.append(waiting);
+        self.bus.read(|state| alone.retain(|id| is_approved(state, *id)));
+        Ok(Some(Next::Continue))
+    }
+
+    /// Forms a batch of these members, and authorises its first attempt.
+    async fn authorise_batch(&self, members: Vec<TransferId>) -> Result<Next, StepError> {
+        let batch = TransferId(self.bus.new_id());
+        let (request, payer, holders) = self.bus.read(|state| {
+            let request = TransferRequest::from(&form_batch(state, batch, &members)?);
+            let payer = Payer::of(state, &request)?;
+            let holders = trusted_holders(state, &payer.key);
+            Ok::<_, Refusal>((request, payer, holders))
+        })?;
+        let signers = self.first_signers(&payer.key, &holders)?;
+        let quote = self.nodes.quote(request.intent.network()).await?;
+        let estimate = Estimate::Succeeds { gas: 0 };
+        let planned = build_first_attempt(&self.nodes, &payer, &request, &estimate, &quote).await;
+        let (Planned { unsigned, fee }, spends) =
+            planned.map_err(|error| StepError::Unavailable(error.to_string()))?;
+        let Spends::Utxos(utxos) = spends else {
+            return Err(StepError::Failed("a batch must spend UTXOs".to_owned()));
+        };
+        let key = payer.key.plan.key;
+        let attempt = AttemptAuthorised { attempt: 1, unsigned, fee, key, signers };
+        self.execute(Command::AuthoriseBatch { batch, members, attempt, utxos }).await
+    }
+}

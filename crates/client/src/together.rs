@@ -1,0 +1,127 @@
+//! The statement that approves several proposals with one signature, as a client checks it before it signs.
+
+use anyhow::{Context as _, Result, ensure};
+use serde_json::{Value, json};
+use strongroom_domain::{Head, PersonId, ProposalId};
+
+use crate::{
+    OpenApprovalKey, ServerClient,
+    approve::{check_opening, not_signed, printable},
+};
+
+const PATH: &str = "/approvals/together";
+
+/// A text from the server that approves some of the chosen proposals. Its signature can't count for any other.
+pub struct CheckedList {
+    text: String,
+    listed: Vec<(ProposalId, Head)>,
+    left_out: String,
+}
+
+impl CheckedList {
+    /// Without chosen proposals, the server chooses among those that wait for this person.
+    pub async fn read(server: &ServerClient, chosen: &[ProposalId]) -> Result<Self> {
+        let ids: Vec<_> = chosen.iter().map(ToString::to_string).collect();
+        let query = if ids.is_empty() { "" } else { "?proposals=" };
+        let response = server.get(&format!("{PATH}{query}{}", ids.join(","))).await?;
+        let field = |name: &str| response.get(name).and_then(Value::as_str);
+        let left_out = left_out_lines(&response);
+        let Some(text) = field("statement") else {
+            return Err(not_signed(format!("there is nothing to approve together\n{left_out}")));
+        };
+        let approver = field("approver").and_then(|id| id.parse().ok());
+        let approver = approver.ok_or_else(|| not_signed("the server names no approver"))?;
+        let listed = listed_in(text, approver, chosen)?;
+        Ok(Self { text: text.to_owned(), listed, left_out })
+    }
+
+    pub fn text(&self) -> &str {
+        &self.text
+    }
+
+    /// Each proposal that the text names, and the entry that opened it.
+    pub fn listed(&self) -> &[(ProposalId, Head)] {
+        &self.listed
+    }
+
+    /// A line for each chosen proposal that the server has left out, with its reason.
+    pub fn left_out(&self) -> &str {
+        &self.left_out
+    }
+
+    /// Signs exactly this text, and sends the approval.
+    pub async fn send_signed(&self, server: &ServerClient, key: &OpenApprovalKey) -> Result<Value> {
+        let proposals: Vec<_> = self.listed.iter().map(|(proposal, _)| proposal).collect();
+        let body = json!({
+            "proposals": proposals,
+            "key": key.public().public(),
+            "signature": key.sign(&self.text)?,
+        });
+        server.post(PATH, &body).await
+    }
+}
+
+/// Returns a line for each proposal that a response has left out.
+pub(crate) fn left_out_lines(response: &Value) -> String {
+    let proposals = response.get("left_out").and_then(Value::as_array).into_iter().flatten();
+    let lines = proposals.map(|left_out| {
+        let field =
+            |name: &str| printable(left_out.get(name).and_then(Value::as_str).unwrap_or(""));
+        format!("Left out: {}: {}\n", field("proposal"), field("reason"))
+    });
+    lines.collect::<Vec<_>>().concat()
+}
+
+/// Reads the proposals of a statement. Signers write one such line for each proposal, so a signature counts for no
+/// proposal that is missing here.
+fn listed_in(
+    text: &str,
+    approver: PersonId,
+    chosen: &[ProposalId],
+) -> Result<Vec<(ProposalId, Head)>> {
+    let title = "Strongroom approval statement for several proposals, version 1";
+    check_opening(text, title, approver, "APPROVE all of the following.")?;
+    let read_line = |line: &str| -> Option<(ProposalId, Head)> {
+        let (proposal, entry) = line.trim_start().split_once(", opened at entry ")?;
+        Some((proposal.parse().ok()?, entry.replace(" with hash ", ":").parse().ok()?))
+    };
+    let lines = text.lines().filter_map(|line| line.strip_prefix("Proposal:"));
+    let listed: Option<Vec<_>> = lines.map(read_line).collect();
+    let listed = listed.context("not signed: the text names a proposal without its entry")?;
+    ensure!(
+        chosen.is_empty() || listed.iter().all(|(proposal, _)| chosen.contains(proposal)),
+        "not signed: the text names a proposal that you didn't choose"
+    );
+    Ok(listed)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::listed_in;
+
+    const ID: &str = "0193a5b0-0000-7000-8000-000000000001";
+    const OTHER_ID: &str = "0193a5b0-0000-7000-8000-000000000002";
+
+    #[test]
+    fn only_a_list_of_chosen_proposals_is_signed() {
+        let hash = "07".repeat(32);
+        let line = |id: &str| format!("Proposal:     {id}, opened at entry 5 with hash {hash}\n");
+        let text = format!(
+            "Strongroom approval statement for several proposals, version 1\n\nI, approver {ID},\n\
+             APPROVE all of the following.\n\nProposals:    1\n{}",
+            line(ID)
+        );
+        let read = |text: &str| listed_in(text, ID.parse().unwrap(), &[ID.parse().unwrap()]);
+        let head = format!("5:{hash}").parse().unwrap();
+        assert_eq!(read(&text).unwrap(), [(ID.parse().unwrap(), head)]);
+        for wrong in [
+            text.clone() + &line(OTHER_ID),
+            format!("{text}Proposal:     {OTHER_ID}\n"),
+            format!("{text}\u{1b}[2K"),
+            text.replacen(ID, OTHER_ID, 1),
+            text.replace(" for several proposals", ""),
+        ] {
+            assert!(read(&wrong).is_err(), "{wrong}");
+        }
+    }
+}

@@ -1,0 +1,89 @@
+//! `/approvals/together`: a person chooses transfers and bookings, reads their statement, and signs it once.
+
+use askama::Template;
+use strongroom_api::{application::views::StatementTogether, failure::Failure, rest::Problem};
+use strongroom_domain::{ProposalId, TextError, can_approve_together, check_together_edition};
+use strongroom_projections::Row;
+
+use crate::{
+    approvals::{Form, freezes, largest_first, title, unusual},
+    cells,
+    frame::{Page, PageContext},
+    statement::summary,
+};
+
+#[derive(Template)]
+#[template(path = "together.html")]
+struct TogetherPage<'a> {
+    context: &'a PageContext,
+    /// The proposals that the person can choose.
+    offered: Vec<&'a Row>,
+    /// The statement about the chosen ones. `None` if the log's edition has none.
+    chosen: Option<&'a StatementTogether>,
+    /// `None` until the person has chosen something.
+    form: Option<Form<'a>>,
+    has_passkey: bool,
+    /// The passkeys with which the person can sign, as JSON.
+    passkeys: String,
+}
+
+impl TogetherPage<'_> {
+    fn is_chosen(&self, proposal: &Row) -> bool {
+        let is_this = |id: &String| id == proposal.text("proposal");
+        self.chosen.is_some_and(|chosen| chosen.proposals.iter().any(is_this))
+    }
+
+    /// The query that chooses all offered proposals, or the chosen ones again.
+    fn query(&self, chooses_all: bool) -> String {
+        let rows = self.offered.iter().filter(|row| chooses_all || self.is_chosen(row));
+        rows.map(|row| format!("proposal={}", row.text("proposal"))).collect::<Vec<_>>().join("&")
+    }
+
+    fn chosen_frozen_count(&self) -> usize {
+        let chosen = self.offered.iter().filter(|row| self.is_chosen(row));
+        chosen.filter(|row| !freezes(self.context, row).is_empty()).count()
+    }
+}
+
+/// The proposals that wait for this person, and can be approved together. The largest is the first.
+pub(super) fn offered(context: &PageContext) -> Vec<&Row> {
+    let mut rows = largest_first(context);
+    rows.retain(|row| row.read("proposal").is_ok_and(|id| can_be_chosen(context, id)));
+    rows
+}
+
+fn can_be_chosen(context: &PageContext, id: ProposalId) -> bool {
+    context
+        .state(|state| can_approve_together(state, id, context.caller.person, context.now).is_ok())
+}
+
+pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
+    let parameters: Vec<(String, String)> = context.query()?;
+    let ids = parameters.iter().filter(|(name, _)| name == "proposal").map(|(_, id)| id.parse());
+    let ids: Result<Vec<ProposalId>, TextError> = ids.collect();
+    let mut ids = ids.map_err(|error| Failure::Malformed(error.to_string()))?;
+    let offered = offered(&context);
+    // The browser signs only for ticked boxes, so the text must list no proposal that has none. Those that can't be
+    // approved stay, so that the page says why.
+    ids.retain(|id| {
+        let has_box = offered.iter().any(|row| row.text("proposal") == id.to_string());
+        has_box || !can_be_chosen(&context, *id)
+    });
+    let application = &context.application;
+    let chosen = if context.state(check_together_edition).is_ok() {
+        Some(application.statement_together(&context.caller, Some(&ids)).await?)
+    } else {
+        None
+    };
+    let statement = chosen.as_ref().and_then(|chosen| chosen.statement.as_deref());
+    let passkeys = application.passkeys_to_use(&context.caller);
+    let page = TogetherPage {
+        context: &context,
+        offered,
+        chosen: chosen.as_ref(),
+        form: statement.map(|text| Form::new("approve", text)),
+        has_passkey: !passkeys.is_empty(),
+        passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
+    };
+    context.page("Approve several", &page)
+}

@@ -1,0 +1,289 @@
+//! Batches: one transaction pays several approved transfers of a wallet (decision 0063).
+//!
+//! A member has no funds of its own in the wallet, so no transaction can pay it but those of its batch, which exclude
+//! each other. The members never change. They get out only together, if every signer has promised never to sign the
+//! batch's payment.
+
+use super::{Decided, Events, ask, freeze, holds, payment, signers};
+use crate::{
+    AccountId, AddressPath, Amount, Branch, Bytes, Event, Intent, Refusal, Rule, State, Stream,
+    Timestamp, TransferId, cancellation,
+    charter::Link,
+    key::Custody,
+    order,
+    transfer::{
+        self, Abandoned, AttemptAuthorised, AttemptSigned, Attempts, BatchFormed, BatchPayout,
+        BatchRole, Batched, Confirmed, Failed, FeeCapRaised, MAX_MEMBERS, ReturnAuthorised,
+        Transfer, TransferEvent, TransferRequest, Unbatched, fee_shares,
+    },
+    wallet::{self, OutPoint, Tier, UtxosReserved},
+};
+use std::collections::BTreeSet;
+use uuid::Uuid;
+
+/// The first edition of the log that has batches.
+const EDITION: u32 = 2;
+
+fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
+    Rule::TransferState.refuse(reason)
+}
+
+fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
+    Events::one(Stream::Transfer(id), event.into())
+}
+
+/// Returns the request of an approved transfer if it is simple enough for a batch. All others are paid alone.
+pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest, Refusal> {
+    let charter = state.charter.in_force()?;
+    if charter.edition < EDITION {
+        let reason = format!("batches need edition {EDITION}: propose it, or pay each one alone");
+        return Rule::Edition.refuse(reason);
+    }
+    let transfer = state.transfer(id);
+    let Transfer::Approved(request) = transfer else { return transfer.not_now() };
+    let intent = &request.intent;
+    let holding = state.holding(intent.wallet)?;
+    let key = state.key(holding.key).active()?;
+    let is_offline =
+        |id| charter.signers.get(id).is_some_and(|signer| signer.link == Link::Offline);
+    let reason = if !holding.network.funds().has_utxos() {
+        "its network has no UTXOs"
+    } else if holding.tier == Tier::Cold
+        || key.plan.protocol.custody() == Custody::Cosigners
+        || key.holders.values().any(is_offline)
+    {
+        "its wallet is cold, or has cosigners or offline signers, whose owners read each payment"
+    } else if !intent.asset.is_native() || intent.includes_fee {
+        "it pays a token, or its fee comes out of its amount"
+    } else if request.internal.is_some()
+        || state.is_own_address(holding.network, &intent.destination)
+    {
+        "it pays an address of ours"
+    } else if request.batch_role != BatchRole::Alone {
+        "it has been in a batch that nobody signed"
+    } else {
+        return Ok(request);
+    };
+    refuse(format!("it must be paid alone, because {reason}"))
+}
+
+/// Returns a new batch that pays these members.
+pub fn form_batch(
+    state: &State,
+    id: TransferId,
+    members: &[TransferId],
+) -> Result<BatchFormed, Refusal> {
+    let distinct: BTreeSet<_> = members.iter().copied().collect();
+    if members.len() > MAX_MEMBERS || distinct.len() != members.len() {
+        return refuse(format!("a batch pays at most {MAX_MEMBERS} transfers, and none twice"));
+    }
+    if *state.transfer(id) != Transfer::Unknown {
+        return Rule::IdTaken.refuse("there is a transfer with this id already");
+    }
+    let load = |member: &TransferId| {
+        let request = check_batchable(state, *member);
+        request.map(|request| &request.intent).map_err(|refusal| refusal.for_member(*member))
+    };
+    let intents = members.iter().map(load).collect::<Result<Vec<_>, _>>()?;
+    let payout = |intent: &&Intent| BatchPayout {
+        transfer: intent.transfer,
+        account: intent.account,
+        destination: intent.destination.clone(),
+        amount: intent.amount,
+    };
+    let payouts = intents.iter().map(payout).collect();
+    Ok(BatchFormed { intent: intent_of(state, id, &intents)?, payouts })
+}
+
+/// Returns the intent of a batch, as [`BatchFormed::intent`] describes it.
+fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Intent, Refusal> {
+    let Some(first) = members.first() else { return refuse("a batch needs a member") };
+    if members.iter().any(|member| member.wallet != first.wallet) {
+        return refuse("all members of a batch must be paid from the same wallet");
+    }
+    let change_path = AddressPath { branch: Branch::Change, index: 0 };
+    let Some((change, _)) = state.holding(first.wallet)?.address_at(change_path) else {
+        return Rule::WalletState.refuse("the wallet has no change address yet");
+    };
+    let nobody = AccountId(Uuid::nil());
+    Ok(Intent {
+        transfer: id,
+        reference: None,
+        account: nobody,
+        fees_from: nobody,
+        amount: sum(members.iter().map(|member| member.amount))?,
+        fee_cap: sum(members.iter().map(|member| member.fee_cap))?,
+        destination: change.clone(),
+        request: None,
+        to_contract: false,
+        ..(*first).clone()
+    })
+}
+
+fn sum(mut amounts: impl Iterator<Item = Amount>) -> Result<Amount, Refusal> {
+    let overflow = || Refusal::new(Rule::AmountInvalid, "the batch's sums are above 2^128");
+    amounts.try_fold(Amount::ZERO, Amount::checked_add).ok_or_else(overflow)
+}
+
+/// Forms a batch, and authorises its first attempt.
+pub(super) fn authorise(
+    state: &State,
+    formed: &BatchFormed,
+    attempt: AttemptAuthorised,
+    outpoints: Vec<OutPoint>,
+    now: Timestamp,
+) -> Decided {
+    let intent = &formed.intent;
+    let id = intent.transfer;
+    let request = TransferRequest::from(formed);
+    // The checks are those of a single payment's attempt, for each member.
+    freeze::check_request(state, &request, None)?;
+    payment::check_attempt(state, intent, &attempt)?;
+    signers::check_programs(state, &attempt.signers)?;
+    // A forgotten id, or that of an order, must not be used again.
+    state.closed.check_transfer(id, now)?;
+    order::check_transfer_id(intent)?;
+    let members = members_of(state, &formed.payouts)?;
+    let join = |member: &&TransferRequest| {
+        payment::check_released(member, member.delay_s, now)?;
+        cancellation::check_coins(state, member, &outpoints)?;
+        Ok(event_of(member.intent.transfer, Batched { batch: id }))
+    };
+    let joined = members.iter().map(join).collect::<Decided>()?;
+    // Every attempt of the batch spends the same UTXOs, so at most one takes effect.
+    let reserve = wallet::Command::ReserveCoins(UtxosReserved { transfer: id, outpoints });
+    let reserved = state.ask_wallet(intent.wallet, reserve)?;
+    let copies = copy_to_members(state, &members, &attempt.clone().into())?;
+    let batch = Transfer::Approved(request.into());
+    let authorised = ask(Stream::Transfer(id), &batch, transfer::Command::Authorise(attempt))?;
+    Ok(event_of(id, formed.clone()).and(reserved).and(authorised).and(joined).and(copies))
+}
+
+/// Returns the requests of members, also of confirmed ones.
+fn members_of<'a>(
+    state: &'a State,
+    payouts: &[BatchPayout],
+) -> Result<Vec<&'a TransferRequest>, Refusal> {
+    let request = |payout: &BatchPayout| match state.transfer(payout.transfer).watched() {
+        Some(attempts) => Ok(&attempts.request),
+        None => state.request(payout.transfer),
+    };
+    payouts.iter().map(request).collect()
+}
+
+/// Adds to the events of any command what follows from them for batches and their members. Refuses a command that would
+/// change a member without its batch.
+pub(super) fn with_members(state: &State, events: Events) -> Decided {
+    let mut following = Events::default();
+    for (stream, event) in &events.0 {
+        let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { continue };
+        let transfer = state.transfer(*id);
+        if let TransferEvent::BatchFormed(_) = event {
+            // `authorise` has made all events already.
+            break;
+        } else if let Some(batch) = transfer.batch() {
+            let TransferEvent::FeeCapRaised(raised) = event else { return refuse_member(batch) };
+            following = following.and(raise_fee_cap(state, batch, *id, raised)?);
+        } else if let Some(attempts) = transfer.watched().filter(|_| transfer.is_batch()) {
+            following = following.and(follow(state, attempts, event)?);
+        }
+    }
+    Ok(events.and(following))
+}
+
+/// Refuses to do for a member what only its batch can do.
+pub(crate) fn refuse_member<T>(batch: TransferId) -> Result<T, Refusal> {
+    refuse(format!("it is paid together with others: ask this of its batch, transfer {batch}"))
+}
+
+/// Raises the fee cap of a batch together with that of a member, so that it stays the sum of all.
+fn raise_fee_cap(
+    state: &State,
+    batch: TransferId,
+    member: TransferId,
+    raised: &FeeCapRaised,
+) -> Decided {
+    let request = state.request(batch)?;
+    let more = raised.fee_cap.saturating_sub(state.request(member)?.intent.fee_cap);
+    let fee_cap = sum([request.intent.fee_cap, more].into_iter())?;
+    Ok(event_of(batch, FeeCapRaised { fee_cap, ..raised.clone() }))
+}
+
+/// Returns what an event of a batch means for its members.
+fn follow(state: &State, batch: &Attempts, event: &TransferEvent) -> Decided {
+    let members = members_of(state, batch.request.payouts())?;
+    // No signature exists or ever will, so the members are approved transfers again. But those that a quorum has
+    // abandoned fail with their batch, or else a server could still have them paid.
+    if let TransferEvent::Failed(failed) = event
+        && !failed.abstentions.is_empty()
+        && !batch.is_abandoned()
+    {
+        let unbatch = |member: &&TransferRequest| event_of(member.intent.transfer, Unbatched {});
+        return Ok(members.iter().map(unbatch).collect());
+    }
+    copy_to_members(state, &members, event)
+}
+
+/// Returns each member's own form of an event of its batch.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events have no fee")]
+fn copy_to_members(state: &State, members: &[&TransferRequest], event: &TransferEvent) -> Decided {
+    use TransferEvent as E;
+    let fee = match event {
+        E::AttemptAuthorised(attempt) | E::ReturnAuthorised(ReturnAuthorised { attempt, .. }) => {
+            attempt.fee
+        }
+        E::Confirmed(Confirmed { fee, .. }) | E::Abandoned(Abandoned { fee, .. }) => *fee,
+        _ => Amount::ZERO,
+    };
+    let caps: Vec<_> = members.iter().map(|member| member.intent.fee_cap).collect();
+    let shares = members.iter().zip(fee_shares(fee, &caps));
+    shares.map(|(member, share)| copy_to_member(state, member, event, share)).collect()
+}
+
+/// Returns the events that a single payment would have, with `fee` as its share. Only the batch has the bytes of
+/// transactions, because copies would grow with the square of its size.
+#[expect(clippy::wildcard_enum_match_arm, reason = "other events concern only the batch")]
+fn copy_to_member(
+    state: &State,
+    member: &TransferRequest,
+    event: &TransferEvent,
+    fee: Amount,
+) -> Decided {
+    use TransferEvent as E;
+    let id = member.intent.transfer;
+    let paid = member.intent.amount;
+    let without_bytes = |attempt: &AttemptAuthorised| {
+        let signers = attempt.signers.clone();
+        AttemptAuthorised { unsigned: Bytes::default(), fee, signers, ..*attempt }
+    };
+    Ok(match event {
+        E::AttemptAuthorised(attempt) => event_of(id, without_bytes(attempt)),
+        E::ReturnAuthorised(ReturnAuthorised { returns, attempt }) => {
+            event_of(id, ReturnAuthorised { returns: *returns, attempt: without_bytes(attempt) })
+        }
+        E::AttemptSigned(signed) => {
+            let transaction = signed.transaction.clone();
+            event_of(id, AttemptSigned { raw: Bytes::default(), transaction, ..*signed })
+        }
+        E::AttemptBroadcast(_) | E::AbandonmentApproved(_) | E::Settled(_) => {
+            event_of(id, event.clone())
+        }
+        E::Confirmed(confirmed) => event_of(id, Confirmed { paid, fee, ..confirmed.clone() })
+            .and(holds::post(state, member, paid, fee)?)
+            .and(payment::fulfil(state, member.proposal)),
+        E::Reorganised(_) => {
+            let transfer = state.transfer(id);
+            let Transfer::Confirmed(payment) = transfer else { return transfer.not_now() };
+            event_of(id, event.clone()).and(holds::restore(state, payment)?)
+        }
+        E::Abandoned(abandoned) => event_of(id, Abandoned { fee, ..abandoned.clone() })
+            .and(holds::post(state, member, Amount::ZERO, fee)?)
+            .and(payment::void(state, member.proposal, "it was cancelled on its chain")?),
+        E::Failed(Failed { reason, .. }) => {
+            event_of(id, Failed { reason: reason.clone(), abstentions: Vec::new() })
+                .and(holds::void(state, &member.intent)?)
+                .and(payment::void(state, member.proposal, reason)?)
+        }
+        _ => Events::default(),
+    })
+}

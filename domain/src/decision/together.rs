@@ -1,0 +1,139 @@
+//! Approvals of several transfers and bookings with one signature, from edition 2 on.
+//!
+//! The signature covers the whole list. If one of the approvals can't count any more, it is left out, and the others
+//! count. Only if a proposal is closed is the whole list refused: the state has forgotten what that proposal asked, so
+//! nobody can write the signed text again. The approver then signs the rest. That list is shorter, so this ends.
+
+use super::{
+    Decided, Events,
+    proposal::{can_answer, proposal_context, record_answer},
+};
+use crate::{
+    Event, PersonId, ProposalId, Refusal, Rule, State, Timestamp,
+    proposal::{ApprovedProposal, BookedSums, Booking, Opened, Subject},
+    statement::{self, ListedProposal, SignedAnswer, Verified},
+};
+use std::collections::BTreeSet;
+
+/// The most proposals that one signature can approve. Their events always fit into one entry.
+pub const MAX_TOGETHER: usize = 100;
+
+/// Refuses if the log's edition has no approvals of several proposals.
+pub fn check_together_edition(state: &State) -> Result<(), Refusal> {
+    if state.charter.in_force()?.edition >= 2 {
+        return Ok(());
+    }
+    Rule::Edition.refuse(
+        "approving several proposals together needs edition 2 of the log: answer each one alone, or \
+         propose that edition",
+    )
+}
+
+/// Refuses a proposal that is closed, or that can't be part of any list.
+fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
+    let opened = &state.proposal(id).answers_unless_closed()?.opened;
+    let is_short = |booking: &Booking| booking.accounts() <= Booking::MAX_LISTED;
+    if !matches!(opened.subject, Subject::Transfer(_))
+        && !matches!(&opened.subject, Subject::Book(booking) if is_short(booking))
+    {
+        return Rule::ProposalKind.refuse(format!(
+            "only transfers, and bookings of up to {} accounts, can be approved together: answer it alone",
+            Booking::MAX_LISTED
+        ));
+    }
+    // The server writes the payment hash. With a line break in it, it could add lines about the list's other proposals.
+    if let Subject::Transfer(transfer) = &opened.subject
+        && let Some(invoice) = &transfer.intent.request
+        && !invoice.id.bytes().all(|byte| byte.is_ascii_hexdigit())
+    {
+        return Rule::PaymentRequest.refuse("its payment hash is not hexadecimal: decline it");
+    }
+    Ok(ListedProposal { context: proposal_context(state, id)?, opened })
+}
+
+/// Refuses if the person can't approve this proposal together with others now.
+pub fn can_approve_together(
+    state: &State,
+    id: ProposalId,
+    person: PersonId,
+    now: Timestamp,
+) -> Result<(), Refusal> {
+    check_together_edition(state)?;
+    listed(state, id)?;
+    can_answer(state, id, person, now)
+}
+
+/// Returns the statement that approves these proposals, in this order.
+pub fn statement_together(
+    state: &State,
+    proposals: &[ProposalId],
+    approver: PersonId,
+) -> Result<String, Refusal> {
+    check_together_edition(state)?;
+    if !(1..=MAX_TOGETHER).contains(&proposals.len()) {
+        let count = proposals.len();
+        let reason = format!("the list has {count} proposals: name 1 to {MAX_TOGETHER}");
+        return Rule::CountLimit.refuse(reason);
+    }
+    let mut seen = BTreeSet::new();
+    let mut list = Vec::new();
+    for &id in proposals {
+        // All approvals are decided on the same state, so the second one wouldn't know of the first.
+        if !seen.insert(id) {
+            return Rule::AlreadyAnswered.refuse(format!("the list names proposal {id} twice"));
+        }
+        list.push(listed(state, id).map_err(|Refusal { rule, reason }| {
+            let advice = "Nothing is approved: sign the list again without it";
+            Refusal::new(rule, format!("proposal {id}: {reason}. {advice}"))
+        })?);
+    }
+    Ok(statement::approval_together(state, &list, approver))
+}
+
+/// Records each approval of the list that counts. The events are those of single answers, one after the other.
+pub(super) fn approve(
+    state: &State,
+    proposals: &[ProposalId],
+    signed: &SignedAnswer,
+    now: Timestamp,
+) -> Decided {
+    let text = statement_together(state, proposals, signed.approver)?;
+    let verified = statement::verify_together(state, &text, signed)?;
+    let mut booked = BookedSums::default();
+    let approve_next = |id: &ProposalId| approve_one(state, *id, &verified, &mut booked, now).ok();
+    Ok(proposals.iter().filter_map(approve_next).collect::<Events>())
+}
+
+/// Decides one approval on the state before the list. An approved transfer changes nothing that another approval
+/// depends on, because its money and its part of each limit were reserved when it was requested. But a booking changes
+/// balances, so `booked` has those that the list has carried out so far.
+fn approve_one(
+    state: &State,
+    id: ProposalId,
+    verified: &Verified,
+    booked: &mut BookedSums,
+    now: Timestamp,
+) -> Decided {
+    let answers = state.proposal(id).answers_unless_closed()?;
+    let events = record_answer(state, id, verified.clone(), now)?;
+    if let Subject::Book(booking) = &answers.opened.subject
+        && events.any(|event| matches!(event, Event::Account(_)))
+    {
+        booked.add(state, id, booking)?;
+    }
+    Ok(events)
+}
+
+/// Explains why an approval in a list didn't count. `state` is the log after that list.
+pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timestamp) -> Refusal {
+    let check = || {
+        can_answer(state, id, person, now)?;
+        let Opened { subject, maker, quorums, .. } =
+            &state.proposal(id).answers_unless_closed()?.opened;
+        subject.question().check(state, &ApprovedProposal { id, maker: *maker, quorums })
+    };
+    check().err().unwrap_or_else(|| {
+        let reason = "it didn't fit the balances before the list, but does now: approve it again";
+        Refusal::new(Rule::BookingInvalid, reason)
+    })
+}

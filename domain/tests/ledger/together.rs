@@ -1,0 +1,258 @@
+//! One signature approves several transfers and bookings. Each test that records a list also checks that single answers
+//! would have had the same result.
+
+use crate::{
+    book::*,
+    bookings::{self, BUYER_LTC, between, sale},
+    commands::seen,
+    forgery::check_cannot_be_altered,
+    golden::same_text,
+    governance,
+    names::*,
+};
+use strongroom_domain::{
+    Command, Event, MAX_TOGETHER, PaymentRequest, PersonId, ProposalId, Rule,
+    approval_key::Evidence,
+    charter::PeopleChange,
+    proposal::{ProposalEvent, Subject},
+    statement::Answer,
+    statement_together, why_left_out,
+};
+
+/// In the first client's account.
+const MONEY: u128 = 1_800_000;
+
+/// An institution in edition 2, in which two of the treasury approve transfers and bookings.
+fn exchange() -> Book {
+    let mut book = Book::with_officers();
+    bookings::allow(&mut book, "treasury");
+    governance::change(&mut book, 1, PeopleChange::ChangeEdition { edition: 2 });
+    book
+}
+
+/// Requests payments of these amounts in LTC, numbered from 1.
+fn request(book: &mut Book, amounts: &[u128]) -> Vec<ProposalId> {
+    let requests = amounts.iter().zip(1..).map(|(amount, n)| {
+        book.put(book.request(n, LTC_WALLET, *amount)).unwrap();
+        transfer_proposal(n)
+    });
+    requests.collect()
+}
+
+/// An approval of the proposals, with the approver's signature over any text.
+fn signed_over(text: &str, proposals: &[ProposalId], approver: PersonId) -> Command {
+    let key = key_of(approver.0);
+    let evidence = Evidence::Signature { signature: sign(&key, text) };
+    Command::ApproveTogether {
+        proposals: proposals.to_vec(),
+        approver,
+        key: public(&key),
+        evidence,
+    }
+}
+
+fn approval(book: &Book, proposals: &[ProposalId], approver: PersonId) -> Command {
+    let text = statement_together(&book.state, proposals, approver).unwrap_or_default();
+    signed_over(&text, proposals, approver)
+}
+
+/// Records a list, and returns the proposals whose approval counted.
+fn approve(book: &mut Book, proposals: &[ProposalId], approver: PersonId) -> Vec<ProposalId> {
+    let mut one_by_one = book.clone();
+    let events = book.put(approval(book, proposals, approver)).unwrap();
+    let entry = book.history.get(one_by_one.history.len());
+    let has_events = |id: &&ProposalId| {
+        let mut streams = entry.into_iter().flat_map(|entry| &entry.events);
+        streams.any(|(stream, _)| *stream == strongroom_domain::Stream::Proposal(**id))
+    };
+    let counted: Vec<_> = proposals.iter().filter(has_events).copied().collect();
+    let mut expected = Vec::new();
+    for id in &counted {
+        expected.extend(one_by_one.put(one_by_one.answer(*id, approver, Answer::Approve)).unwrap());
+    }
+    for event in &mut expected {
+        if let Event::Proposal(ProposalEvent::Approved(approved)) = event {
+            approved.evidence = None;
+        }
+    }
+    assert_eq!(events, expected, "single answers have other events");
+    assert_eq!(book.state.accounts, one_by_one.state.accounts);
+    counted
+}
+
+fn left_out_by(book: &Book, proposal: ProposalId, approver: PersonId) -> Rule {
+    why_left_out(&book.state, proposal, approver, book.now).rule
+}
+
+/// A log in which two lists approve two transfers and a booking.
+pub(crate) fn approved() -> Book {
+    let mut book = exchange();
+    let mut proposals = request(&mut book, &[1_000, 2_000]);
+    proposals.push(bookings::open(&mut book, &sale("trades", 3_000)));
+    for approver in [ANN, BEN] {
+        assert_eq!(approve(&mut book, &proposals, approver), proposals);
+    }
+    book
+}
+
+#[test]
+fn signers_sign_what_lists_have_approved() {
+    let mut book = approved();
+    book.put(book.attempt(2, 1)).unwrap();
+    assert_eq!(book.authorised(2, 1), Ok(()));
+    governance::change(&mut book, 2, PeopleChange::Remove { person: BEN });
+    assert_eq!(book.authorised(2, 1).unwrap_err().rule, Rule::SignerQuorum);
+}
+
+#[test]
+fn edition_1_has_no_lists() {
+    let mut book = Book::with_officers();
+    let proposals = request(&mut book, &[1_000, 2_000]);
+    let mut later = book.clone();
+    governance::change(&mut later, 1, PeopleChange::ChangeEdition { edition: 2 });
+    let command = approval(&later, &proposals, ANN);
+    book.refused(command.clone(), Rule::Edition);
+    later.put(command).unwrap();
+}
+
+#[test]
+fn the_statement_has_totals_and_every_warning() {
+    let mut book = exchange();
+    let mut proposals = request(&mut book, &[1_000, 2_000]);
+    let text = statement_together(&book.state, &proposals, ANN).unwrap();
+    same_text("approve-together.v1.txt", &text);
+    book.put(book.request(3, LTC_WALLET, 100_001)).unwrap();
+    let mut to_contract = book.request(4, ETH_WALLET, 4_000);
+    let Command::RequestTransfer { intent, .. } = &mut to_contract else { panic!() };
+    intent.to_contract = true;
+    intent.includes_fee = true;
+    book.put(to_contract).unwrap();
+    let booking = bookings::open(&mut book, &sale("trades", 3_000));
+    proposals.extend([transfer_proposal(3), transfer_proposal(4), booking]);
+    let text = statement_together(&book.state, &proposals, ANN).unwrap();
+    same_text("approve-together-mixed.v1.txt", &text);
+    let (shared, parts) = text.split_once("\nNumber ").unwrap();
+    let is_only_alone = |line: &&str| {
+        let names =
+            ["Transfer:", "Rules passed:", "Valid until:", "Policy:", "Proposal:", "Opened"];
+        names.iter().any(|name| line.starts_with(name))
+    };
+    for (id, part) in proposals.iter().zip(parts.split("\nNumber ")) {
+        let alone = book.statement(*id, ANN, Answer::Approve);
+        for line in alone.lines().skip(5).filter(|line| !is_only_alone(line)) {
+            assert!(part.contains(line) || shared.contains(line), "{line} is missing in\n{text}");
+        }
+    }
+}
+
+#[test]
+fn a_signature_counts_only_for_its_own_list() {
+    let mut book = exchange();
+    let proposals = request(&mut book, &[1_000, 1_000, 1_000]);
+    let [first, second, third] = proposals[..] else { panic!() };
+    let text = statement_together(&book.state, &[first, second], ANN).unwrap();
+    for other in [&[first][..], &[second, first], &[first, third], &proposals] {
+        book.refused(signed_over(&text, other, ANN), Rule::ApprovalSignature);
+    }
+    book.refused(signed_over(&text, &[first, second], BEN), Rule::ApprovalSignature);
+    let alone = book.statement(first, ANN, Answer::Approve);
+    book.refused(signed_over(&alone, &[first], ANN), Rule::ApprovalSignature);
+    let Command::ApproveTogether { approver, key, evidence, .. } = approval(&book, &[first], ANN)
+    else {
+        panic!()
+    };
+    let answer = Answer::Approve;
+    let single = Command::AnswerProposal { proposal: first, answer, approver, key, evidence };
+    book.refused(single, Rule::ApprovalSignature);
+}
+
+#[test]
+fn a_list_cannot_be_altered() {
+    let is_list = |command: &Command| matches!(command, Command::ApproveTogether { .. });
+    check_cannot_be_altered(&approved().history, is_list);
+}
+
+#[test]
+fn a_list_has_1_to_100_different_payments() {
+    let mut book = exchange();
+    let proposals = request(&mut book, &[1; MAX_TOGETHER + 1]);
+    book.refused(approval(&book, &[], ANN), Rule::CountLimit);
+    book.refused(approval(&book, &proposals, ANN), Rule::CountLimit);
+    book.refused(approval(&book, &[proposals[0]; 2], ANN), Rule::AlreadyAnswered);
+    let removal = Subject::People(PeopleChange::Remove { person: DAN });
+    book.put(governance::propose(&book, 2, removal)).unwrap();
+    let with_removal = [proposals[0], governance::proposal_id(2)];
+    book.refused(approval(&book, &with_removal, ANN), Rule::ProposalKind);
+    assert_eq!(approve(&mut book, &proposals[1..], ANN).len(), MAX_TOGETHER);
+}
+
+#[test]
+fn a_payment_hash_cannot_add_lines_to_a_list() {
+    let mut book = exchange();
+    let mut command = book.request(1, LTC_WALLET, 1_000);
+    let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
+    let id = "00\n\nI don't approve the following".to_owned();
+    intent.request = Some(PaymentRequest { text: "ln".into(), id, expires_at: book.in_an_hour() });
+    book.put(command).unwrap();
+    book.refused(approval(&book, &[transfer_proposal(1)], ANN), Rule::PaymentRequest);
+}
+
+#[test]
+fn approvals_that_cannot_count_stop_no_others() {
+    let mut book = exchange();
+    let mut proposals = request(&mut book, &[1_000; 4]);
+    let mut own = book.request(5, LTC_WALLET, 1_000);
+    let Command::RequestTransfer { maker, .. } = &mut own else { panic!() };
+    *maker = ANN;
+    book.put(own).unwrap();
+    proposals.push(transfer_proposal(5));
+    let signed_before = approval(&book, &proposals, ANN);
+    book.approve(proposals[0], &[ANN]);
+    book.approve(proposals[1], &[BEN, CAT]);
+    book.put(book.answer(proposals[2], ANN, Answer::Decline)).unwrap();
+    assert_eq!(approval(&book, &proposals, ANN), signed_before, "the text has changed");
+    assert_eq!(approve(&mut book, &proposals, ANN), [proposals[3]]);
+    assert_eq!(left_out_by(&book, proposals[1], ANN), Rule::ProposalNotOpen);
+    assert_eq!(left_out_by(&book, proposals[2], ANN), Rule::AlreadyAnswered);
+    assert_eq!(left_out_by(&book, proposals[4], ANN), Rule::MakerChecker);
+    assert_eq!(book.put(signed_before), Ok(Vec::new()), "a list counts only once");
+    book.wait(3_600);
+    assert_eq!(approve(&mut book, &proposals, DAN), []);
+}
+
+#[test]
+fn a_list_with_a_closed_proposal_must_be_signed_again() {
+    let mut book = exchange();
+    let proposals = request(&mut book, &[1_000, 2_000]);
+    let command = approval(&book, &proposals, ANN);
+    book.put(Command::CancelProposal { proposal: proposals[1], person: MAKER }).unwrap();
+    let refusal = book.put(command).unwrap_err();
+    assert_eq!(refusal.rule, Rule::ProposalNotOpen);
+    assert!(refusal.reason.contains(&proposals[1].to_string()), "{refusal}");
+    assert_eq!(approve(&mut book, &proposals[..1], ANN), proposals[..1]);
+}
+
+#[test]
+fn bookings_of_a_list_must_fit_the_balance_together() {
+    let mut book = exchange();
+    let sales = [sale("a", MONEY - 10), sale("b", 11), sale("c", 10)];
+    let proposals = sales.map(|booking| bookings::open(&mut book, &booking));
+    assert_eq!(approve(&mut book, &proposals, ANN), proposals);
+    assert_eq!(approve(&mut book, &proposals, BEN), [proposals[0], proposals[2]]);
+    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::AccountOverdraw);
+}
+
+#[test]
+fn two_bookings_of_a_list_do_not_cover_one_shortfall() {
+    let mut book = exchange();
+    bookings::carry_out(&mut book, &sale("everything", MONEY));
+    let (deposit, _) = seen(LTC_WALLET, 2, 600_000);
+    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    let back = |reference| between(reference, BUYER_LTC, LTC_ACCOUNT, 400_000);
+    let proposals = ["a", "b"].map(|reference| bookings::open(&mut book, &back(reference)));
+    approve(&mut book, &proposals, ANN);
+    assert_eq!(approve(&mut book, &proposals, BEN), proposals[..1]);
+    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::BookingInvalid);
+    assert_eq!(approve(&mut book, &proposals[1..], BEN), proposals[1..]);
+    assert!(book.state.owing.is_empty());
+}

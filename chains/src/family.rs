@@ -21,7 +21,7 @@ use strongroom_domain::{
 };
 
 /// A chain family: networks with the same formats.
-pub trait Family: Messages + Planner {
+pub trait Family: Messages {
     /// The namespace in its networks' CAIP-2 ids, such as `bip122`.
     fn namespace(&self) -> &'static str;
 
@@ -151,9 +151,29 @@ pub static FAMILIES: &[&dyn Family] = &[
 pub fn family(network: Network) -> Result<&'static dyn Family, TransactionError> {
     let namespace = network.namespace();
     let family = FAMILIES.iter().find(|family| family.namespace() == namespace);
-    family.copied().ok_or_else(|| {
-        TransactionError(format!("this program was built without support for {network}"))
-    })
+    family.copied().ok_or_else(|| unsupported(network))
+}
+
+/// The same families, in a list of their own. Signers and the audit tool never name it, so the linker leaves the code
+/// that plans transactions out of their programs.
+static PLANNERS: &[&dyn Planner] = &[
+    &Bitcoin,
+    &Ethereum,
+    &Solana,
+    &Tron,
+    &Cardano,
+    #[cfg(feature = "starknet")]
+    &crate::starknet::Starknet,
+    &Lightning,
+];
+
+pub fn planner(network: Network) -> Result<&'static dyn Planner, TransactionError> {
+    let planner = PLANNERS.iter().find(|planner| planner.namespace() == network.namespace());
+    planner.copied().ok_or_else(|| unsupported(network))
+}
+
+fn unsupported(network: Network) -> TransactionError {
+    TransactionError(format!("this program was built without support for {network}"))
 }
 
 /// The key and the address that a transaction pays from.

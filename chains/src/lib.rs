@@ -70,6 +70,7 @@ pub use check::{Checked, TransferContext, check, check_end, check_entry};
 pub use exclusion::Exclusion;
 pub use family::{
     Context, Decoded, FAMILIES, Family, Payment, Sender, SignedTx, TransactionError, family,
+    planner,
 };
 pub use key_address::{KeyAddressError, address_at, key_address};
 pub use message::{Message, Messages, check_ownership, messages};

@@ -1,7 +1,7 @@
 //! The information from which every chain family plans a transaction: the wallet's funds, the node's fees
 //! and the earlier attempts. `plan.rs` in each family's folder does the planning.
 
-use crate::{Context, TransactionError};
+use crate::{Context, Family, TransactionError};
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
@@ -12,7 +12,7 @@ use strongroom_domain::{
 };
 
 /// The planning of a family's transactions. Only the server uses it.
-pub trait Planner {
+pub trait Planner: Family {
     /// Plans the first attempt of an approved payment or sweep. Returns also what the log must
     /// reserve for it. For multisig wallets use [`crate::bitcoin::multisig::Selected`].
     fn plan(

@@ -16,7 +16,7 @@ use crate::{
 use choice::{Choice, Choosing, Fee, GasReceiver, Load, has_too_many_coins, max_coins};
 use rejected::Rejected;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
-use strongroom_chains::{Estimate, Quote, family, key_address};
+use strongroom_chains::{Estimate, Quote, key_address, planner};
 use strongroom_domain::{
     Address, AddressPath, Amount, Asset, Branch, Budget, Command, Intent, MoveLimits, Network,
     Refusal, Rule, State, Stream, Timestamp, Tokens, TransferId, WalletId,
@@ -143,12 +143,12 @@ impl Moves {
     ) -> Result<Step, Refusal> {
         let now = self.bus.now();
         let fee = |asset: Asset, key: &ActiveKey, inputs| {
-            let family = family(asset.network()).ok()?;
+            let planner = planner(asset.network()).ok()?;
             let quote = quote?;
             if asset.is_native() {
-                family.sweep_fee(key, inputs, quote)
+                planner.sweep_fee(key, inputs, quote)
             } else {
-                family.token_sweep_fee(quote)
+                planner.token_sweep_fee(quote)
             }
         };
         let fee: Option<Fee<'_>> = if quote.is_some() { Some(&fee) } else { None };
@@ -487,7 +487,7 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
 /// The path at which a wallet gets our own funds. A change address belongs to no account, so what arrives there is
 /// nobody's deposit.
 fn own_path(network: Network) -> AddressPath {
-    let change = family(network).ok().and_then(strongroom_chains::Family::change_path);
+    let change = planner(network).ok().and_then(strongroom_chains::Family::change_path);
     change.unwrap_or(AddressPath::OWN)
 }
 

@@ -15,7 +15,7 @@ use ed25519_dalek::SigningKey;
 use k256::ecdsa::{self, signature::hazmat::PrehashSigner as _};
 use strongroom_chains::{
     Context, Estimate, Payer, Planned, Quote, TransferContext, address_of, bitcoin, check, family,
-    key_address, spend_proof,
+    key_address, planner, spend_proof,
 };
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId, Digest,
@@ -306,7 +306,7 @@ impl House {
         let payer = Payer::of(state, request).unwrap();
         let quote = Quote::new(&bitcoin::Quote { per_kvb: 1_000, floor_per_kvb: 1_000 });
         let estimate = Estimate::Succeeds { gas: 0 };
-        let planned = family(NETWORK).unwrap().plan(&payer, request, &estimate, &quote);
+        let planned = planner(NETWORK).unwrap().plan(&payer, request, &estimate, &quote);
         let (Planned { unsigned, fee }, spends) = planned.unwrap();
         let key = self.key;
         let signers = vec![self.signer];

@@ -849,3 +849,14 @@ fn names_only_become_clearer() {
     }
     assert!(wrong.is_empty(), "{}", wrong.join("\n"));
 }
+
+#[test]
+fn signers_and_the_audit_tool_name_no_planner() {
+    for path in rust_files() {
+        let name = shown(&path);
+        if name.starts_with("signer/src/") || name.starts_with("replay/src/") {
+            let text = std::fs::read_to_string(&path).unwrap();
+            assert!(!text.contains("Planner") && !text.contains("planner("), "{name}");
+        }
+    }
+}

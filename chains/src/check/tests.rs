@@ -375,6 +375,7 @@ fn every_network_has_one_family() {
     for network in Network::ALL {
         let families = FAMILIES.iter().filter(|family| family.namespace() == network.namespace());
         assert_eq!(families.count(), 1, "{network}");
+        assert_eq!(crate::planner(network).unwrap().namespace(), network.namespace());
     }
 }
 
@@ -855,17 +856,17 @@ fn without_fee_bumps_only_a_cancellation_can_follow_a_payment() {
     let payment = world.payment(&world.intent, &coins(), NONCE);
     world.judge(payment).unwrap();
     world.sign();
-    let family = family(Network::BITCOIN_CASH).unwrap();
+    let planner = crate::planner(Network::BITCOIN_CASH).unwrap();
     let quote = Quote::new(&bitcoin::Quote { per_kvb: 9_000, floor_per_kvb: 1_000 });
     let next = |returns| {
         let attempts = world.transfer.attempts().unwrap();
-        family.replace(&world.of(), &Stuck { attempts, returns, cap: sats(CAP) }, &quote)
+        planner.replace(&world.of(), &Stuck { attempts, returns, cap: sats(CAP) }, &quote)
     };
     for raising in [None, Some(ReturnPurpose::Child { parent: 1 })] {
         assert!(matches!(next(raising), Err(PlanError::NotYet(_))), "{raising:?}");
     }
     let cancellation = next(Some(ReturnPurpose::Cancellation)).unwrap();
-    let decoded = family.decode(&world.of(), &cancellation.unsigned).unwrap();
+    let decoded = planner.decode(&world.of(), &cancellation.unsigned).unwrap();
     assert!(decoded.payments.is_empty());
 }
 
@@ -1104,7 +1105,8 @@ fn with_batch(network: Network, paid: &[u64], approved: &[u64]) -> World {
         Quote::new(&bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 })
     };
     let estimate = Estimate::Succeeds { gas: 0 };
-    let planned = family(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &quote);
+    let planned =
+        crate::planner(network).unwrap().plan(&payer, &(&formed(paid)).into(), &estimate, &quote);
     let approved = formed(approved);
     world.transfer = Transfer::default();
     world.record(approved);

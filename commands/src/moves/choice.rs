@@ -5,7 +5,7 @@
 
 use super::rejected::Rejected;
 use std::collections::BTreeSet;
-use strongroom_chains::family;
+use strongroom_chains::planner;
 use strongroom_domain::{
     AddressPath, Amount, Asset, DepositId, MoveLimits, Tokens,
     key::{ActiveKey, Custody},
@@ -71,7 +71,7 @@ pub(super) const MAX_CANDIDATES: usize = 1_000;
 
 /// The maximum number of UTXOs that one move spends.
 pub(super) fn max_coins(holding: &Holding, key: &ActiveKey) -> usize {
-    family(holding.network).map_or(1, |family| family.max_sweep_inputs(key))
+    planner(holding.network).map_or(1, |planner| planner.max_sweep_inputs(key))
 }
 
 /// Whether a payment could need more UTXOs than a transaction can spend. Always false for
@@ -168,7 +168,7 @@ impl Choosing<'_> {
             return self.choose_native(address, &[(None, address_free)]);
         };
         let max_cost = self.max_cost();
-        let own_pays = family(self.holding.network)
+        let own_pays = planner(self.holding.network)
             .is_ok_and(strongroom_chains::Family::own_address_pays_for_tokens);
         let gas = if own_pays { own_free } else { address_free };
         match (self.fee)(asset, self.key, 0).filter(|fee| *fee <= max_cost) {

@@ -5,7 +5,7 @@
 use super::{Transfers, plan::build_first_attempt, trusted_holders};
 use crate::worker::{Next, StepError, Wait, after};
 use std::collections::BTreeSet;
-use strongroom_chains::{Estimate, Payer, Planned, Quote, family};
+use strongroom_chains::{Estimate, Payer, Planned, Quote, planner};
 use strongroom_domain::{
     Command, Refusal, Spends, State, Timestamp, TransferId,
     audit::check_member,
@@ -29,9 +29,9 @@ fn suits_batch(state: &State, id: TransferId, quote: &Quote) -> Option<bool> {
     let intent = &check_batchable(state, id).ok()?.intent;
     let holding = state.wallets.get(&intent.wallet)?.holding().ok()?;
     let key = state.keys.get(&holding.key)?.active().ok()?;
-    let family = family(intent.network()).ok()?;
-    let min_amount = family.least_payment(intent.asset, &intent.destination).ok()?;
-    Some(intent.fee_cap >= family.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
+    let planner = planner(intent.network()).ok()?;
+    let min_amount = planner.least_payment(intent.asset, &intent.destination).ok()?;
+    Some(intent.fee_cap >= planner.sweep_fee(key, 1, quote)? && intent.amount >= min_amount)
 }
 
 fn is_approved(state: &State, id: TransferId) -> bool {

@@ -18,7 +18,7 @@ use std::{
     sync::{Arc, PoisonError},
     task::Poll,
 };
-use strongroom_chains::{Estimate, Payer, PlanError, Planned, Quote, family, key_address};
+use strongroom_chains::{Estimate, Payer, PlanError, Planned, Quote, key_address, planner};
 use strongroom_domain::{
     Command, Intent, Refusal, SignerId, Spends, Tokens, TransferId, WalletId,
     charter::Role,
@@ -40,7 +40,7 @@ fn would_be_repeated(
     quote: &Quote,
 ) -> bool {
     let Intent { network, asset, fee_cap, .. } = request.intent;
-    let fee = family(network).ok().and_then(|family| family.token_sweep_fee(quote));
+    let fee = planner(network).ok().and_then(|planner| planner.token_sweep_fee(quote));
     let is_open = tokens.get(asset).is_some_and(|token| !token.closed);
     let is_rejected = matches!(estimate, Estimate::Fails { .. });
     is_open && !is_rejected && fee.is_none_or(|fee| fee <= fee_cap)
@@ -58,7 +58,7 @@ pub(super) async fn build_first_attempt(
     let planned = if is_multisig(&payer.key) {
         plan_multisig(nodes, payer, request, quote).await?
     } else {
-        family(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, quote)?
+        planner(network).map_err(PlanError::impossible)?.plan(payer, request, estimate, quote)?
     };
     let node = nodes.node(network).ok_or_else(|| PlanError::not_yet(no_node(network)))?;
     let (Planned { unsigned, .. }, _) = &planned;
@@ -238,7 +238,7 @@ impl Transfers {
         let address = self.bus.read(|state| {
             let holding = holding(state, wallet)?;
             let path =
-                family(holding.network).ok().and_then(strongroom_chains::Family::change_path);
+                planner(holding.network).ok().and_then(strongroom_chains::Family::change_path);
             let Some(path) = path.filter(|path| holding.addresses.at(*path).is_none()) else {
                 return Ok(None);
             };

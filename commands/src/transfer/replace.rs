@@ -11,7 +11,7 @@ use super::{
 };
 use crate::lookup::{holding, key_and_holders};
 use crate::worker::{Next, StepError, Wait};
-use strongroom_chains::{Context, Estimate, PlanError, Planned, Stuck, TransferContext, family};
+use strongroom_chains::{Context, Estimate, PlanError, Planned, Stuck, TransferContext, planner};
 use strongroom_domain::{
     Command, Network, Refusal, SignerId, State, TransferId, cancellation_cap,
     charter::Role,
@@ -146,7 +146,7 @@ impl Transfers {
             return Ok(Next::Wait(wait));
         }
         let network = attempts.request.intent.network();
-        let family = family(network)?;
+        let family = planner(network)?;
         let quote = self.nodes.quote(network).await?;
         let next_number = attempts.current.attempt.saturating_add(1);
         let planned = self.bus.read(|state| {
@@ -298,7 +298,7 @@ impl Transfers {
     /// Whether the current fees are higher than the current attempt's.
     async fn is_outbid(&self, attempts: &Attempts) -> Result<bool, StepError> {
         let network = attempts.request.intent.network();
-        let family = family(network)?;
+        let family = planner(network)?;
         let quote = self.nodes.quote(network).await?;
         Ok(family.is_outbid(network, &attempts.current.unsigned, &quote).unwrap_or(false))
     }

@@ -6,8 +6,8 @@ use crate::house::Desk;
 use crate::institution::Institution;
 use serde::Serialize;
 use strongroom_chains::{
-    Context, Estimate, Payer, Payment, PlanError, Planned, Quote, bitcoin, ethereum, family,
-    key_address,
+    Context, Estimate, Payer, Payment, PlanError, Planned, Quote, bitcoin, ethereum, key_address,
+    planner,
 };
 use strongroom_commands::CommandError;
 use strongroom_domain::key::Protocol;
@@ -59,7 +59,7 @@ fn plan(
     fees: impl Serialize,
 ) -> Result<Plan, PlanError> {
     let (payer, request) = approved(institution, intent);
-    family(intent.network()).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&fees))
+    planner(intent.network()).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&fees))
 }
 
 /// Checks that the planned transaction pays exactly what the intent says, and returns its fee.
@@ -69,7 +69,7 @@ fn checked_fee(institution: &Institution, desk: &Desk, intent: &Intent, plan: &P
         let wallet = Context::of(state, desk.wallet).unwrap();
         (wallet.holding.clone(), wallet.key.clone())
     });
-    let family = family(desk.network).unwrap();
+    let family = planner(desk.network).unwrap();
     if let Some(path) = family.change_path() {
         // The job derives the change address before it plans.
         let address = key_address(&key, desk.network, path).unwrap();
@@ -163,7 +163,7 @@ async fn a_cold_payment_offers_a_higher_fee_within_the_cap() {
         let (payer, request) =
             approved(&institution, &institution.house.intent(desk, 1_500_000, fee_cap));
         let payer = Payer { tier, ..payer };
-        let planned = family(desk.network).unwrap().plan(&payer, &request, &PLAIN, quote);
+        let planned = planner(desk.network).unwrap().plan(&payer, &request, &PLAIN, quote);
         planned.unwrap().0.fee.units()
     };
     let market = Quote::new(&rate(10_000));
@@ -184,7 +184,7 @@ async fn a_contract_gets_a_quarter_more_gas_within_the_fee_cap() {
     let intent = institution.house.intent(&eth, GWEI, 40_000 * 3 * GWEI);
     let (payer, request) = approved(&institution, &intent);
     let quote = Quote::new(&gas(2 * GWEI, GWEI));
-    let plan = |estimate| family(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
+    let plan = |estimate| planner(ETH).unwrap().plan(&payer, &request, &estimate, &quote);
     let planned = plan(Estimate::Succeeds { gas: 32_000 }).unwrap();
     assert_eq!(checked_fee(&institution, &eth, &intent, &planned), intent.fee_cap);
     let error = plan(Estimate::Succeeds { gas: 56_000 }).unwrap_err();
@@ -275,7 +275,7 @@ async fn a_plan_spends_what_the_cancellations_of_its_account_returned() {
     let (payer, request) = approved(&institution, &intent);
     let with = |id: &str| {
         let payer = Payer { spend_next: [id.to_owned()].into(), ..payer.clone() };
-        family(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
+        planner(LTC).unwrap().plan(&payer, &request, &PLAIN, &Quote::new(&rate(10_000)))
     };
     for outpoint in payer.funds.coins().unwrap().free.keys() {
         let Spends::Utxos(spent) = with(&outpoint.txid).unwrap().1 else { panic!() };
@@ -293,12 +293,12 @@ async fn a_plan_waits_for_a_held_balance_but_not_for_missing_funds() {
         approved(&poor, &poor.house.intent(&desk, 60 * GWEI * GWEI, GWEI * GWEI));
     let too_poor = Estimate::Fails { reason: "insufficient funds".to_owned() };
     let quote = Quote::new(&gas(GWEI, GWEI));
-    let error = family(ETH).unwrap().plan(&payer, &request, &too_poor, &quote).unwrap_err();
+    let error = planner(ETH).unwrap().plan(&payer, &request, &too_poor, &quote).unwrap_err();
     assert!(matches!(error, PlanError::Impossible(_)), "{error:?}");
     // Funds at clients' addresses are moved to the wallet's own later.
     let total = [(desk.network.native_asset(), Amount::new(61 * GWEI * GWEI))].into();
     let later = Payer { total, ..payer };
-    let error = family(ETH).unwrap().plan(&later, &request, &too_poor, &quote).unwrap_err();
+    let error = planner(ETH).unwrap().plan(&later, &request, &too_poor, &quote).unwrap_err();
     assert!(matches!(error, PlanError::NotYet(_)), "{error:?}");
 
     let institution = Institution::found().await;

@@ -7,7 +7,7 @@ use strongroom_chains::{
     Context, Quote, Stuck,
     bitcoin::{self as utxo, Plan},
     ethereum::{self, Gas, MIN_GAS},
-    family,
+    family, planner,
 };
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Command, Intent, MoveLimits, SignerId, Spends, TransferId,
@@ -190,7 +190,7 @@ impl Heist {
                 floor_per_kvb: 1_000,
             });
             let cap = if self.cheats() { Amount::new(COIN) } else { intent.fee_cap };
-            let planned = family(intent.network)
+            let planned = planner(intent.network)
                 .ok()?
                 .replace(context, &Stuck { attempts, returns, cap }, &quote)
                 .ok()?;

@@ -17,7 +17,7 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use strongroom_chains::{
-    self as chains, Estimate, Planned, Quote, SignedTx, SigningPayload, ethereum, family,
+    self as chains, Estimate, Planned, Quote, SignedTx, SigningPayload, ethereum, planner,
 };
 use strongroom_commands::deposits::{Blocks, CursorFolder};
 use strongroom_commands::moves::Moves;
@@ -293,7 +293,7 @@ async fn authorise(
         let request = state.transfers[&transfer].request().unwrap().clone();
         (chains::Payer::of(state, &request).unwrap(), request)
     });
-    let family = family(request.intent.network()).unwrap();
+    let family = planner(request.intent.network()).unwrap();
     let estimate = Estimate::Succeeds { gas: ethereum::MIN_GAS };
     let (planned, spends) = family.plan(&payer, &request, &estimate, fees).unwrap();
     let Planned { unsigned, fee } = planned;

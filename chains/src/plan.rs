@@ -6,6 +6,7 @@ use serde::{Serialize, de::DeserializeOwned};
 use std::collections::BTreeSet;
 use strongroom_domain::{
     AddressPath, Amount, Bytes, Network, Refusal, Rule, Spends, State, Sums, Tokens,
+    call::Function,
     key::ActiveKey,
     transfer::{AttemptAuthorised, Attempts, ReturnPurpose, TransferRequest},
     wallet::{Coin, Funds, Tier},
@@ -31,6 +32,16 @@ pub trait Planner: Family {
         stuck: &Stuck<'_>,
         quote: &Quote,
     ) -> Result<Planned, PlanError>;
+
+    /// Checks what `Policy::check` can't know about a function that somebody proposes, such as the checksums of its
+    /// addresses.
+    fn check_function(
+        &self,
+        network: Network,
+        _function: &Function,
+    ) -> Result<(), TransactionError> {
+        Err(TransactionError(format!("wallets on {network} can't call contracts")))
+    }
 
     /// Whether the current market fee is above the fee of this transaction. `None` if unknown. False on
     /// networks without a market, and where transactions expire so soon that the next one offers more.

@@ -35,6 +35,7 @@
 //! - [`ceremony`]: the job that creates keys with signers
 //! - [`signers`]: the connections to signers
 
+pub mod allowances;
 pub mod bus;
 pub mod ceremony;
 mod chain_nodes;

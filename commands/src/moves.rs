@@ -479,7 +479,8 @@ fn request_move(input: &StepInput<'_>, limits: &MoveLimits, load: Load) -> Resul
         fee_cap,
         ..own_intent(input, limits, asset, amount, destination)
     };
-    let internal = Move { from: load.from, to, rotation: limits.rotation, utxos: coins };
+    let internal =
+        Move { from: load.from, to, rotation: limits.rotation, utxos: coins, allows: None };
     let requested = MoveRequested { intent, internal };
     Ok(Step::Execute(Box::new(Command::RequestMove(requested))))
 }
@@ -509,6 +510,7 @@ fn own_intent(
         includes_fee: false,
         destination: destination.clone(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: limits.account,

@@ -115,7 +115,7 @@ COMMENT ON COLUMN positions.shortfall IS 'What the client owes the institution, 
 COMMENT ON COLUMN positions.segregation IS 'omnibus: wallets hold the coins of all clients together, apart from the institution''s own. Each client has own addresses to pay to.';
 
 CREATE VIEW movements AS
-SELECT CASE WHEN t.client IS NULL THEN 'internal' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
+SELECT CASE WHEN t.client IS NULL THEN 'internal' WHEN t.call IS NOT NULL THEN 'call' ELSE 'withdrawal' END AS kind, t.client, t.account, t.asset,
   coalesce(t.paid, t.amount) AS amount, t.fee, t.state, t.destination AS address, t.txid AS transaction,
   (SELECT count(*) FROM reports.answers r WHERE r.proposal = t.proposal AND r.answer = 'approve') AS approvals_given,
   p.approvals_needed, p.policy_version,
@@ -138,7 +138,7 @@ SELECT CASE WHEN b.received > 0 THEN 'booked-in' ELSE 'booked-out' END, a.client
   p.approvals_needed, p.policy_version, NULL, p.opened_at, p.changed_at, b.entry, m.log_size, m.log_root
 FROM reports.postings b JOIN reports.proposals p ON p.proposal = b.proposal
   LEFT JOIN reports.accounts a ON a.account = b.account CROSS JOIN log.moment m;
-COMMENT ON VIEW movements IS 'Deposits, withdrawals, each account''s part in a booking between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
+COMMENT ON VIEW movements IS 'Deposits, withdrawals, calls of contracts (reports.transfers has their functions), each account''s part in a booking between accounts (booked-in, booked-out), and moves from a wallet that is given up to its successor (internal). The compliance server keeps travel-rule messages.';
 COMMENT ON COLUMN movements.transaction IS 'Where the movement is on the blockchain.';
 COMMENT ON COLUMN movements.fee IS 'What the network took, in the network''s own currency.';
 COMMENT ON COLUMN movements.policy_version IS 'The policy by which the withdrawal or booking was judged: reports.policies has its text.';

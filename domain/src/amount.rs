@@ -46,11 +46,13 @@ impl Amount {
     }
 
     /// Returns the largest amount on overflow, which is above every limit.
-    pub(crate) const fn saturating_add(self, other: Self) -> Self {
+    #[must_use]
+    pub const fn saturating_add(self, other: Self) -> Self {
         Self(self.0.saturating_add(other.0))
     }
 
-    pub(crate) const fn saturating_sub(self, other: Self) -> Self {
+    #[must_use]
+    pub const fn saturating_sub(self, other: Self) -> Self {
         Self(self.0.saturating_sub(other.0))
     }
 

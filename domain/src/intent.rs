@@ -3,7 +3,7 @@
 
 use crate::{
     AccountId, Address, Amount, Asset, Network, Refusal, Rule, Sums, Timestamp, TransferId,
-    WalletId, policy::Label,
+    WalletId, call::Call, policy::Label,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,6 +31,9 @@ pub struct Intent {
     /// The payee's invoice, on networks where payees write one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub request: Option<PaymentRequest>,
+    /// The function of the destination that is called. It may take `amount`, which can then be 0.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub call: Option<Box<Call>>,
     /// Whether the destination is a contract, as the server's node said when the payment was
     /// requested. Approvers read it. Signers can't verify it, and no rule depends on it.
     pub to_contract: bool,

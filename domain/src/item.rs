@@ -27,6 +27,14 @@ impl Item {
         }
         Some(Self(number))
     }
+
+    /// Returns the number of bits from the highest one that is set.
+    pub(crate) fn bits(self) -> u32 {
+        let mut bytes = self.0.into_iter().skip_while(|byte| *byte == 0);
+        let highest_bits =
+            bytes.next().map_or(0, |byte| u8::BITS.saturating_sub(byte.leading_zeros()));
+        bytes.fold(highest_bits, |bits, _| bits.saturating_add(u8::BITS))
+    }
 }
 
 impl fmt::Display for Item {

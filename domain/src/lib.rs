@@ -55,6 +55,7 @@ mod asset;
 pub mod audit;
 mod budget;
 mod bytes;
+pub mod call;
 mod cancellation;
 pub mod charter;
 pub mod clearance;
@@ -105,6 +106,7 @@ pub use bytes::Bytes;
 pub use cancellation::Cancellations;
 pub use closed::{ClosedItems, REMEMBERED_S};
 pub use command::{Command, Spends};
+pub use decision::calls::{allowance_move, check_allowance, earlier_allowance, granted_call};
 pub use decision::{
     ClearanceStatus, MoveLimits, awaits_observer, can_answer, can_credit, cancellation_cap,
     ceiling_of, check_batchable, check_deposit_observed, check_frozen, check_label, check_programs,

@@ -245,6 +245,11 @@ impl Network {
         matches!(self.row.assets, Assets::Tokens)
     }
 
+    /// Returns whether wallets can call functions of contracts.
+    pub fn has_calls(self) -> bool {
+        self.namespace() == "eip155"
+    }
+
     pub const fn signs(self) -> SignatureKind {
         self.row.signs
     }

@@ -140,6 +140,8 @@ rules! {
     AmountDust = "amount-dust",
     /// The destination is a contract that rejects the payment, which would only cost its fee.
     DestinationRejects = "destination-rejects",
+    /// The values, the asset or the client don't fit the function that is called.
+    CallInvalid = "call-invalid",
     /// The invoice has expired, is being paid already, or isn't what the transfer pays.
     PaymentRequest = "payment-request",
     /// The id doesn't follow from the reference and the day of the order.

@@ -10,6 +10,7 @@ use crate::{
     PaymentRequest, PersonId, ProposalId, Recorded, RecordedEvent, Refusal, SignerId, Stream,
     Timestamp, Tokens, TransferId, WalletId,
     account::{Account, AccountEvent, Claim, ClaimTotals},
+    call::Allowance,
     charter::Charter,
     clearance::{About, Clearance},
     clients::Clients,
@@ -92,6 +93,9 @@ pub struct State {
     pub moved: BTreeSet<DepositId>,
     /// The same ids for transactions that pay an address of ours, and aren't internal moves. They stay for a week.
     pub(crate) own_payments: BTreeSet<DepositId>,
+    /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub allowances: BTreeMap<TransferId, Allowance>,
     /// What the sweeps of each rotated wallet were authorised to cost.
     pub budgets: BTreeMap<WalletId, Budget>,
     /// What upkeep was authorised to cost on each network, on the last day that had any.
@@ -169,6 +173,7 @@ impl State {
             match item {
                 ClosedItem::Transfer(id) => {
                     self.transfers.remove(&id);
+                    self.forget_allowance(id);
                 }
                 ClosedItem::Proposal(id) => {
                     self.proposals.remove(&id);
@@ -517,7 +522,13 @@ impl State {
             transfer.request().or_else(|| transfer.watched().map(|attempts| &attempts.request))
         });
         let payment_request = request.and_then(|request| request.intent.request.clone());
+        let allowed_call = request.and_then(TransferRequest::allows);
         self.evolve_transfer(id, event, time)?;
+        if let TransferEvent::MoveRequested(requested) = event {
+            self.note_allowance_move(requested);
+        } else if let Some(call) = allowed_call {
+            self.follow_allowance(call, id);
+        }
         if let TransferEvent::MoveRequested(MoveRequested { intent, .. }) = event
             && let Some(wallet) = self.wallets.get_mut(&intent.wallet)
         {
@@ -678,7 +689,7 @@ impl State {
             && requested.proposal.is_some()
         {
             self.usage.count(usage::Requested::of(requested, time));
-        } else if transfer.came_to_nothing() {
+        } else if self.frees_limits(id) {
             self.usage.free(id);
         } else if transfer.is_over() {
             self.usage.settle(id);

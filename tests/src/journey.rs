@@ -292,10 +292,15 @@ impl Desk {
     /// Admits a token with 6 decimals, or a collection. `id` is such as `erc20:0x…`. Two approvers must agree to each
     /// payment.
     pub fn admit(&self, token: Asset, id: &str) {
+        self.admit_with_decimals(token, id, 6);
+    }
+
+    pub fn admit_with_decimals(&self, token: Asset, id: &str, token_decimals: u8) {
         let policy = self.initiator().get("/policy").ok()["policy"].take();
         let mut policy: Policy = serde_json::from_value(policy).expect("a policy");
         let id: TokenId = id.parse().expect("an id");
-        let (decimals, min_sweep) = if id.is_collection() { (0, 1) } else { (6, 1_000) };
+        let (decimals, min_sweep) =
+            if id.is_collection() { (0, 1) } else { (token_decimals, 1_000) };
         let min_sweep = Amount::new(min_sweep);
         policy.tokens.0.insert(token, Token { id, decimals, min_sweep, closed: false });
         let label = |text: String| Label::try_from(text).expect("a label");

@@ -171,7 +171,7 @@ impl House {
         let address = self.elsewhere(0);
         let label = founding::label("exchange");
         let policy = Policy {
-            destinations: vec![Destination { network: NETWORK, address, label }],
+            destinations: vec![Destination { network: NETWORK, address, label, calls: Vec::new() }],
             confirmations: [(NETWORK, 1)].into(),
             ..founding::policy([(NETWORK.native_asset(), FEE_CAP)])
         };
@@ -278,6 +278,7 @@ impl House {
             includes_fee: false,
             destination: self.elsewhere(to),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: self.account(client),

@@ -5,6 +5,7 @@
 use serde_json::{Value, json};
 use strongroom_chains::{Context, Decoded, Payment, family, hd::describe_path};
 use strongroom_commands::{
+    allowances::Allowances,
     ceremony::Ceremonies,
     clearances::Clearances,
     moves::Moves,
@@ -14,8 +15,8 @@ use strongroom_commands::{
     worker::Job as _,
 };
 use strongroom_domain::{
-    AddressPath, Branch, Bytes, KeyId, Network, SignerId, State, Sums, Timestamp, TransferId,
-    WalletId,
+    AddressPath, Branch, Bytes, Intent, KeyId, Network, SignerId, State, Sums, Timestamp,
+    TransferId, WalletId,
     clearance::About,
     key::{Custody, Protocol},
     reserves::Epoch,
@@ -49,6 +50,9 @@ pub struct Added {
     pub read: fn(&Application, &Row) -> Result<Value, QueryError>,
 }
 
+/// While the added fields of a detail are read, its row has the row that it belongs to under this name.
+pub(super) const PARENT: &str = "parent";
+
 /// The column that identifies a single row.
 pub fn key_column(report: &Report) -> &'static str {
     report.key.first().copied().unwrap_or("position")
@@ -56,7 +60,16 @@ pub fn key_column(report: &Report) -> &'static str {
 
 /// The added fields of each report.
 static ADDED: &[(&Report, &[Added])] = &[
-    (&TRANSFERS, &[TRANSFER_WAITING, TRANSFER_CONFIRMATIONS, CONFIRMATIONS_NEEDED, FINAL_IN]),
+    (
+        &TRANSFERS,
+        &[
+            TRANSFER_WAITING,
+            ALLOWANCE_WAITING,
+            TRANSFER_CONFIRMATIONS,
+            CONFIRMATIONS_NEEDED,
+            FINAL_IN,
+        ],
+    ),
     (&DEPOSITS, &[DEPOSIT_WAITING, DEPOSIT_CONFIRMATIONS, CONFIRMATIONS_NEEDED, FINAL_IN]),
     (&ATTEMPTS, &[EFFECT]),
     (&WALLETS, &[WALLET_WAITING, LEFT_BEHIND]),
@@ -312,8 +325,10 @@ const EFFECT: Added = Added {
         let transfer = row.read("transaction")?;
         let key = row.read("key")?;
         let unsigned = row.read("unsigned")?;
-        let effect =
-            application.bus().read(|state| decode_attempt(state, transfer, key, &unsigned));
+        let call = call_intent(&Row::of(row.get(PARENT)))?;
+        let effect = application
+            .bus()
+            .read(|state| decode_attempt(state, transfer, key, &unsigned, call.as_ref()));
         let Some(Decoded { payments, cost, .. }) = effect else { return Ok(Value::Null) };
         let payments = payments.iter().map(|Payment { asset, to, amount, .. }| json!({ "asset": asset, "to": to, "amount": amount }));
         Ok(json!({ "payments": payments.collect::<Value>(), "cost": cost }))
@@ -321,7 +336,11 @@ const EFFECT: Added = Added {
 };
 
 const EFFECT_COLUMNS: &[Column] = &[
-    Column::objects("payments", PAYMENT_COLUMNS, "What it pays to others."),
+    Column::objects(
+        "payments",
+        PAYMENT_COLUMNS,
+        "What it pays to others, or what its call may take.",
+    ),
     Column::amount("cost", "The most that the network can take for it."),
 ];
 
@@ -331,6 +350,27 @@ const PAYMENT_COLUMNS: &[Column] = &[
     Column::amount("amount", "How much is paid."),
 ];
 
+/// Reads the intent from a transfer's row, because the data of a call means nothing without it. `None` for a payment.
+fn call_intent(transfer: &Row) -> Result<Option<Intent>, QueryError> {
+    let Some(call) = transfer.read("call")? else { return Ok(None) };
+    Ok(Some(Intent {
+        transfer: transfer.read("transaction")?,
+        reference: transfer.read("reference")?,
+        account: transfer.read("account")?,
+        wallet: transfer.read("wallet")?,
+        network: transfer.read("network")?,
+        asset: transfer.read("asset")?,
+        amount: transfer.read("amount")?,
+        includes_fee: transfer.read("includes_fee")?,
+        destination: transfer.read("destination")?,
+        request: None,
+        call: Some(call),
+        to_contract: transfer.read("to_contract")?,
+        fees_from: transfer.read("fees_from")?,
+        fee_cap: transfer.read("fee_cap")?,
+    }))
+}
+
 /// Reads an attempt's transaction as signers do. `None` if no signer would accept its form, or if the state
 /// no longer has the coins that it spends.
 fn decode_attempt(
@@ -338,13 +378,16 @@ fn decode_attempt(
     transfer: TransferId,
     key: KeyId,
     unsigned: &Bytes,
+    call: Option<&Intent>,
 ) -> Option<Decoded> {
     let wallet = state.keys.get(&key)?.existing().ok()?.wallet?;
     let context = Context::of(state, wallet).ok()?;
     // Once a transfer is confirmed or closed, the state has only its id, and not what was requested.
     let request = state.transfers.get(&transfer).and_then(Transfer::request);
     let context = request
-        .map_or(Context { transfer: Some(transfer), ..context }, |request| context.paying(request));
+        .map_or(Context { transfer: Some(transfer), intent: call, ..context }, |request| {
+            context.paying(request)
+        });
     family(context.holding.network).ok()?.decode(&context, unsigned).ok()
 }
 
@@ -382,6 +425,16 @@ const TRANSFER_WAITING: Added = Added {
     read: |application, row| {
         waiting(application, &[Transfers::NAME, Clearances::NAME], row, "transaction")
     },
+};
+
+const ALLOWANCE_WAITING: Added = Added {
+    column: Column::text(
+        "allowance_waiting",
+        "the revocation",
+        "While the contract of this call may have an allowance: what the end of that waits for.",
+    )
+    .optional(),
+    read: |application, row| waiting(application, &[Allowances::NAME], row, "transaction"),
 };
 
 pub const COSIGNERS: Added = Added {

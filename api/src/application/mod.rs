@@ -3,6 +3,7 @@
 
 mod approvals;
 mod budget;
+mod calls;
 mod compliance;
 mod contacts;
 mod cosigners;
@@ -28,6 +29,7 @@ mod wallets;
 mod webhooks;
 
 pub use approvals::PasskeyToUse;
+pub use calls::RequestedCall;
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
 pub use details::{Added, COSIGNERS, Detail, columns, key_column, transfer_streams};

@@ -180,6 +180,13 @@ pub fn canonicalise(policy: &mut Policy) -> Result<(), Failure> {
         );
         destination.address =
             address.map_err(|error| Failure::Address(format!("{}: {error}", destination.label)))?;
+        for function in &destination.calls {
+            strongroom_chains::planner(destination.network)
+                .and_then(|planner| planner.check_function(destination.network, function))
+                .map_err(|error| {
+                    Refusal::new(Rule::PolicyInvalid, format!("{}: {error}", destination.label))
+                })?;
+        }
     }
     for (asset, token) in &mut policy.tokens.0 {
         let id = strongroom_chains::parse_token(asset.network(), &token.id);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::{
     Application, CONSISTENT_WITHIN, Caller, Failure, Operation,
-    details::{Detail, added_to, key_column},
+    details::{Detail, PARENT, added_to, key_column},
     operation::get,
     views,
 };
@@ -134,9 +134,14 @@ impl Application {
         details: &'static [Detail],
         row: Row,
     ) -> Result<Value, QueryError> {
-        let matching = |detail_report: &'static Report, column: &str, values: &[String]| {
+        let mut parent = Value::Object(row.0.clone());
+        let mut matching = |detail_report: &'static Report, column: &str, values: &[String]| {
             let mut rows = view.matching(detail_report, column, values)?;
-            rows.iter_mut().try_for_each(|row| self.add_fields(detail_report, row))?;
+            for detail_row in &mut rows {
+                detail_row.set(PARENT, parent.take());
+                self.add_fields(detail_report, detail_row)?;
+                parent = detail_row.0.remove(PARENT).unwrap_or_default();
+            }
             Ok::<_, QueryError>(rows.into_iter().map(|row| Value::Object(row.0)))
         };
         let value_in = |column: &str| [row.text(column).to_owned()];

@@ -23,6 +23,7 @@ use utoipa::ToSchema;
 
 use super::{
     Application, Call, Caller, Failure, Operation, answered,
+    calls::{self, RequestedCall},
     operation::{post, post_without_body},
     views,
 };
@@ -126,13 +127,16 @@ pub struct RequestTransaction {
     pub includes_fee: bool,
     /// The address that is paid, or the payee's invoice on Lightning.
     pub destination: String,
+    /// Calls a contract, which may take `amount` of `asset`. For a function that takes nothing, name 0 of the network's
+    /// own currency.
+    pub call: Option<RequestedCall>,
     /// The most that the network may take for the transfer, in the network's own currency. Default: three times the
     /// estimated fee, and with UTXOs at least a quarter of what the policy allows. Without an estimate: all of that. It
     /// is lowered to what the account has, and to the policy's limit.
     #[schema(value_type = Option<String>, example = "10000")]
     pub fee_cap: Option<Amount>,
     /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
-    /// names under `upkeep`. If it names none: the account to which deposits at the wallet's address belong.
+    /// names under `upkeep`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
     #[schema(value_type = Option<uuid::Uuid>)]
     pub fees_from: Option<AccountId>,
     /// How many seconds people have to answer. Default: the longest time that the policy allows.
@@ -181,6 +185,7 @@ impl Application {
             includes_fee: request.includes_fee,
             destination: payable.to,
             request: payable.asks.map(|(request, _)| request),
+            call: None,
             to_contract: false,
             reference: request.reference.clone(),
             fees_from,
@@ -188,19 +193,32 @@ impl Application {
         })
     }
 
-    /// Asks the node whether the destination is a contract, and chooses a fee cap if the caller names none.
+    /// Looks up the function of a call, asks the node whether the destination is a contract, and chooses a fee cap if
+    /// the caller names none.
     async fn complete_intent(
         &self,
         caller: &Caller,
         request: &RequestTransaction,
         mut intent: Intent,
     ) -> Result<Intent, Failure> {
+        let call = self.bus().read(|state| {
+            calls::complete(state, request.call.as_ref(), intent.asset, &intent.destination)
+        })?;
+        intent.call = call.map(Box::new);
         let nodes = &self.0.parts.nodes;
         if request.fee_cap.is_none() {
             intent.fee_cap = default_fee_cap(self.bus(), nodes, &intent, caller.person).await;
         }
         check_relayed(&intent)?;
         intent.to_contract = pays_contract(nodes, &intent).await?;
+        // Such a call would succeed, and lose its coins.
+        if intent.call.is_some() && !intent.to_contract {
+            let reason = format!(
+                "the node knows no contract at {}: correct the allowlist",
+                intent.destination
+            );
+            return Err(Refusal::new(Rule::DestinationRejects, reason).into());
+        }
         Ok(intent)
     }
 
@@ -378,7 +396,12 @@ fn fees_from(state: &State, request: &RequestTransaction) -> AccountId {
         let (_, owner) = holding.address_at(AddressPath::OWN)?;
         owner
     });
-    upkeep.map(|upkeep| upkeep.account).or(owner).unwrap_or(*account)
+    // Only that owner can call contracts, and it pays for its own calls.
+    upkeep
+        .filter(|_| request.call.is_none())
+        .map(|upkeep| upkeep.account)
+        .or(owner)
+        .unwrap_or(*account)
 }
 
 /// Refuses payments that nodes don't relay, because they would wait forever.

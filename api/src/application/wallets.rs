@@ -374,12 +374,19 @@ impl Application {
             includes_fee: false,
             destination: channel.with,
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: account,
             fee_cap: channel.fee_cap,
         };
-        let internal = Move { from: AddressPath::OWN, to: wallet, rotation: None, utxos: vec![] };
+        let internal = Move {
+            from: AddressPath::OWN,
+            to: wallet,
+            rotation: None,
+            utxos: vec![],
+            allows: None,
+        };
         let command = Command::RequestMove(MoveRequested { intent, internal });
         self.answer(&caller, once, command, json!({ "transaction": transfer })).await
     }

@@ -47,6 +47,7 @@ static EXAMPLES: &[(&str, &str)] = &[
     ("RecordBackup", BACKUP),
     ("RecordDrill", DRILL),
     ("RecordVisit", VISIT),
+    ("RequestedCall.values", r#"{"least":"80000000000000000000"}"#),
     (
         "AnswerCheck.answered",
         r#"{"about":{"transfer":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"},"check":"travel-rule"}"#,

@@ -68,6 +68,7 @@ fn simplify(value: &mut Value) {
 
 /// Replaces what is new in OpenAPI 3.1, and what generators misunderstand.
 fn simplify_schema(schema: &mut Map<String, Value>) {
+    schema.remove("propertyNames");
     if let Some(Value::Array(examples)) = schema.remove("examples") {
         schema.insert("example".to_owned(), examples.into_iter().next().unwrap_or_default());
     }

@@ -163,7 +163,13 @@ impl World {
     }
 
     fn approve(&mut self) {
-        let internal = Move { from: AddressPath::OWN, to: id(), rotation: None, utxos: Vec::new() };
+        let internal = Move {
+            from: AddressPath::OWN,
+            to: id(),
+            rotation: None,
+            utxos: Vec::new(),
+            allows: None,
+        };
         let requested = MoveRequested { intent: self.intent.clone(), internal };
         self.transfer = Transfer::default();
         self.record(requested);
@@ -181,7 +187,7 @@ impl World {
         self.approve();
         let to = self.intent.wallet;
         let Transfer::Approved(request) = &mut self.transfer else { panic!("not approved") };
-        request.internal = Some(Move { from, to, rotation: None, utxos: Vec::new() });
+        request.internal = Some(Move { from, to, rotation: None, utxos: Vec::new(), allows: None });
         self.record(self.attempt(unsigned));
         self.check()
     }
@@ -1054,7 +1060,7 @@ fn a_move_arrives_only_in_the_output_that_pays_the_receiver() {
     let to = "01890a5d-ac96-774b-bcce-b30209900008".parse().unwrap();
     let Transfer::Signed(attempts) = &mut world.transfer else { panic!("not signed") };
     attempts.request.internal =
-        Some(Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() });
+        Some(Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None });
     let receiver = Some(Context { holding: &holding, ..world.of() });
     let case = TransferContext { receiver, ..world.case() };
     let signed = case.attempts.signed.as_ref().unwrap();

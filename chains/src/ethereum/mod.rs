@@ -1,10 +1,11 @@
-//! Ethereum's family: payments of native coins and tokens from one account (EIP-1559). Nothing here
+//! Ethereum's family: payments of native coins and tokens, and calls, from one account (EIP-1559). Nothing here
 //! holds a private key or asks a node.
 //!
 //! All transactions of a transfer have the same account nonce, so at most one can take effect.
 
 mod address;
 mod assemble;
+mod call;
 mod encoding;
 mod message;
 mod plan;
@@ -19,6 +20,7 @@ pub(crate) use address::with_checksum;
 pub use address::{address_of, parse_address};
 pub use assemble::{AssembleError, SignedView, decode_signed};
 pub(crate) use assemble::{SignatureWithParity, signer_of, with_parity};
+pub use call::{WrittenCall, write_call};
 pub use plan::Quote;
 pub use token::{
     MovedToken, TokenPayment, Transfer, asset_of, build_transfer, read_transfer, transfer,
@@ -84,29 +86,13 @@ impl Family for Ethereum {
     }
 
     fn decode(&self, context: &Context<'_>, unsigned: &Bytes) -> Result<Decoded, TransactionError> {
-        let network = context.holding.network;
         let unsigned = parse_unsigned(context.sender(), unsigned)?;
-        let (to, amount) = unsigned.pays().map_err(bad)?;
-        let asset = match unsigned.token().map_err(bad)? {
-            None => network.native_asset(),
-            Some((contract, Transfer { moved, from, .. })) => {
-                check_owner(context, from.as_ref())?;
-                asset_of(context.tokens, network, &contract, moved)
-                    .ok_or_else(|| bad(format!("the policy admits no such token of {contract}")))?
-            }
-        };
+        let payment = payment_of(context, &unsigned)?;
         let cost = unsigned.fee().map_err(bad)?;
-        let coins = if asset.is_native() { amount } else { Amount::ZERO };
+        let coins = Amount::new(unsigned.payment.value);
         let max_spent = coins.checked_add(cost).ok_or_else(|| bad(DecodeError::Money))?;
-        // A cancellation sends no coins, to the wallet itself.
-        let is_cancellation =
-            asset.is_native() && amount.is_zero() && context.path_of(&to).is_some();
         Ok(Decoded {
-            payments: if is_cancellation {
-                Vec::new()
-            } else {
-                vec![Payment { asset, to, amount }]
-            },
+            payments: payment.into_iter().collect(),
             cost,
             takes: [(SingleUse::Nonce(unsigned.account_nonce()), max_spent)].into(),
             sign: vec![SigningPayload::of_hash(context.sender().child(), unsigned.signing_hash())],
@@ -138,6 +124,44 @@ impl Family for Ethereum {
         let (_, signature) = Eip1559Fields::decode_signed(raw.as_slice()).ok()?;
         Some(vec![signature.r_and_s])
     }
+}
+
+/// Returns what a transaction pays, or what the approved call may take. `None` for a cancellation.
+fn payment_of(
+    context: &Context<'_>,
+    unsigned: &UnsignedTx,
+) -> Result<Option<Payment>, TransactionError> {
+    let network = context.holding.network;
+    let fields = &unsigned.payment;
+    // A cancellation sends no coins and no data, to the wallet itself.
+    if fields.value == 0
+        && fields.input.is_empty()
+        && context.path_of(&address::spell(fields.to).map_err(bad)?).is_some()
+    {
+        return Ok(None);
+    }
+    // The bytes of a call are never read. They must be those that follow from the intent, so a plain payment of the
+    // same amount is refused too.
+    if let Some(intent) = context.intent.filter(|intent| intent.call.is_some()) {
+        let wallet = key_address(context.key, network, context.from).map_err(bad)?;
+        let actual =
+            WrittenCall { contract: fields.to, wei: fields.value, data: fields.input.clone() };
+        if actual != write_call(intent, &wallet, context.tokens)? {
+            return Err(bad("its contract, coins or call data are not those of the approved call"));
+        }
+        let to = intent.destination.clone();
+        return Ok(Some(Payment { asset: intent.asset, to, amount: intent.amount }));
+    }
+    let (to, amount) = unsigned.pays().map_err(bad)?;
+    let asset = match unsigned.token().map_err(bad)? {
+        None => network.native_asset(),
+        Some((contract, Transfer { moved, from, .. })) => {
+            check_owner(context, from.as_ref())?;
+            asset_of(context.tokens, network, &contract, moved)
+                .ok_or_else(|| bad(format!("the policy admits no such token of {contract}")))?
+        }
+    };
+    Ok(Some(Payment { asset, to, amount }))
 }
 
 fn parse_unsigned(sender: Sender<'_>, unsigned: &Bytes) -> Result<UnsignedTx, TransactionError> {

@@ -2,12 +2,17 @@
 //! the nonce, and refuses a plan if another transfer took it meanwhile.
 
 use super::{
-    Chain, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx, build, build_transfer, cancel,
+    Chain, Eip1559Fields, Ethereum, Gas, MIN_GAS, TokenPayment, UnsignedTx, WrittenCall, build,
+    build_transfer, call, cancel, parse_address, write_call,
 };
-use crate::{Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, key_address};
+use crate::{
+    Context, Estimate, Payer, PlanError, Planned, Planner, Sender, Stuck, TransactionError,
+    family::bad, key_address,
+};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{
     Amount, Bytes, Intent, Network, Spends, Tokens,
+    call::{Function, ValueSlot, ValueType},
     key::ActiveKey,
     transfer::{AttemptAuthorised, TransferRequest},
     wallet::Tier,
@@ -125,6 +130,19 @@ impl Planner for Ethereum {
         planned(&payment.build(gas, quote)?, quote)
     }
 
+    fn check_function(
+        &self,
+        network: Network,
+        function: &Function,
+    ) -> Result<(), TransactionError> {
+        for slot in function.slots() {
+            if let (ValueType::Address, ValueSlot::Fixed(text)) = slot {
+                parse_address(network, text).map_err(|error| bad(format!("{text}: {error}")))?;
+            }
+        }
+        call::selector(function).map(drop)
+    }
+
     fn is_outbid(&self, network: Network, unsigned: &Bytes, quote: &crate::Quote) -> Option<bool> {
         let quote: Quote = quote.read().ok()?;
         let offered = UnsignedTx::parse(Chain::of(network).ok()?, unsigned.as_slice()).ok()?.gas();
@@ -182,10 +200,16 @@ impl UnpricedPayment<'_> {
     /// Builds the transaction. If the amount includes the fee, it also includes what is charged besides gas.
     fn build(&self, gas: Gas, quote: Quote) -> Result<UnsignedTx, PlanError> {
         let Self { chain, sender, intent, tokens, nonce } = *self;
+        let from =
+            || key_address(sender.key, chain.network, sender.from).map_err(PlanError::impossible);
+        if intent.call.is_some() {
+            let WrittenCall { contract, wei, data } = write_call(intent, &from()?, tokens)?;
+            let empty = Eip1559Fields::empty(chain, contract, nonce, gas);
+            let fields = Eip1559Fields { value: wei, input: data, ..empty };
+            return UnsignedTx::of(chain, fields).map_err(PlanError::impossible);
+        }
         if let Some(token) = tokens.get(intent.asset) {
-            let from = key_address(sender.key, chain.network, sender.from);
-            let from = from.map_err(PlanError::impossible)?;
-            let payment = TokenPayment { from: &from, intent, token };
+            let payment = TokenPayment { from: &from()?, intent, token };
             return build_transfer(chain, &payment, nonce, gas).map_err(PlanError::impossible);
         }
         if !intent.asset.is_native() {

@@ -178,7 +178,7 @@ fn transactions_that_are_not_plain_payments_are_refused() {
     assert_eq!(read(|p| p.gas_limit = 20_999), Err(E::GasLimit { actual: 20_999 }));
     assert_eq!(read(|p| p.gas_limit = u64::MAX).unwrap().gas().limit, u64::MAX);
     assert_eq!(read(|p| p.to = TxKind::Create), Err(E::NoRecipient));
-    assert_eq!(read(|p| p.input = vec![0].into()), Err(E::CallData { actual: 1 }));
+    assert_eq!(read(|p| p.input = vec![0].into()).unwrap().pays(), Err(E::CallData { actual: 1 }));
     let item = AccessListItem { address: Account::ZERO, storage_keys: vec![] };
     assert_eq!(read(|p| p.access_list = AccessList(vec![item])), Err(E::AccessList));
     assert_eq!(

@@ -1,6 +1,5 @@
 //! Tokens of EVM networks: ERC-20, BEP-20, which has the same functions, and items of ERC-721 and ERC-1155 collections.
-//! The three functions below, which pay somebody, are all that wallets call. `approve`, `setApprovalForAll`, `permit`,
-//! `transferFrom` and everything else have no form here, so nobody can sign them.
+//! The three functions below, which pay somebody, are all that payments call. Other functions are in `call.rs`.
 
 use super::{
     BuildError, Chain, Eip1559Fields, Gas, UnsignedTx,

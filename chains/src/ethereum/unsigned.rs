@@ -1,5 +1,4 @@
-//! The unsigned transaction (EIP-1559). Every [`UnsignedTx`] is either a payment of native coins or
-//! a call that pays a token or an item.
+//! The unsigned transaction (EIP-1559). An [`UnsignedTx`] pays native coins, a token or an item, or calls a contract.
 //!
 //! Replacements and cancellations use the same account nonce as the transaction that they exclude.
 
@@ -15,11 +14,10 @@ use strongroom_domain::{Address, Amount, Bytes, Intent, Network, Refusal};
 /// The gas of a payment to an account without code (Yellow Paper, appendix G, `G_transaction`).
 pub const MIN_GAS: u64 = 21_000;
 
-/// More than any payment needs.
-const MAX_BYTES: usize = 320;
+/// More than the longest function that a policy can admit needs.
+const MAX_BYTES: usize = 8_500;
 
-/// Has the right chain id, enough gas for a payment, a recipient, no access list, and either no
-/// data or a payment of a token.
+/// Has the right chain id, enough gas for a payment, a recipient, and no access list.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct UnsignedTx {
     pub(super) chain: Chain,
@@ -127,11 +125,11 @@ pub(super) fn check_fee(chain: Chain, intent: &Intent, gas: Gas) -> Result<Amoun
 }
 
 impl UnsignedTx {
-    /// Reads the form that is signed: `0x02 ‖ rlp([…])` with nine fields. Refuses everything that
-    /// [`build`] would not have written.
+    /// Reads the form that is signed: `0x02 ‖ rlp([…])` with nine fields. Refuses every other
+    /// encoding. [`Self::pays`] checks the call data.
     pub fn parse(chain: Chain, bytes: &[u8]) -> Result<Self, DecodeError> {
         if bytes.len() > MAX_BYTES {
-            return Err(malformed("too long for a payment"));
+            return Err(malformed("too long for a payment or a call"));
         }
         Self::of(chain, Eip1559Fields::decode(bytes)?)
     }
@@ -143,10 +141,6 @@ impl UnsignedTx {
         }
         if payment.gas.limit < MIN_GAS {
             return Err(DecodeError::GasLimit { actual: payment.gas.limit });
-        }
-        let pays_token = token::read_transfer(&payment.input).is_some() && payment.value == 0;
-        if !payment.input.is_empty() && !pays_token {
-            return Err(DecodeError::CallData { actual: payment.input.len() });
         }
         let priority = payment.gas.max_priority_fee;
         let max = payment.gas.max_fee;
@@ -187,9 +181,14 @@ impl UnsignedTx {
         }
     }
 
-    /// The token's contract, and what the call moves. `None` for a payment of native coins.
+    /// The token's contract, and what the call moves. `None` for a payment of native coins. Refuses all other calls.
     pub fn token(&self) -> Result<Option<(Address, Transfer)>, DecodeError> {
-        let Some(transfer) = token::read_transfer(&self.payment.input) else { return Ok(None) };
+        let input = &self.payment.input;
+        if input.is_empty() {
+            return Ok(None);
+        }
+        let transfer = token::read_transfer(input).filter(|_| self.payment.value == 0);
+        let transfer = transfer.ok_or(DecodeError::CallData { actual: input.len() })?;
         Ok(Some((self.recipient()?, transfer)))
     }
 

@@ -8,7 +8,8 @@
 //! chain.
 //!
 //! This job doesn't see:
-//! - Ether that a contract pays internally, by self-destruct, or as a withdrawal of the beacon chain, and tokens that
+//! - Ether that a contract pays internally, except in the block of a call of ours. Ether that comes by
+//!   self-destruct, or as a withdrawal of the beacon chain, and tokens that
 //!   arrived before a quorum admitted them. [Reconciliation](crate::reconciliation) finds them, and a quorum credits
 //!   them.
 //! - Tokens that no quorum has admitted, and items in which the client has no account. Anybody can make some and send

@@ -2,7 +2,7 @@
 //! payee's or the token's, which can need more gas, or reject the payment after it has cost its fee. Signers trust none
 //! of these answers.
 
-use super::plan::build_first_attempt;
+use super::{call::lacks_grant, plan::build_first_attempt};
 use crate::{Bus, ChainNodes, CommandError, chain_nodes::no_node, worker::StepError};
 use std::time::Duration;
 use strongroom_chains::{
@@ -94,7 +94,11 @@ pub async fn default_fee_cap(
     let available =
         bus.read(|state| Some(state.accounts.get(&intent.fees_from)?.claim().ok()?.available()));
     let left_in_account = available.and_then(|available| left_for_fee(intent, available));
-    let left_for_cap = left_in_wallet.into_iter().chain(left_in_account).min();
+    let mut left_for_cap = left_in_wallet.into_iter().chain(left_in_account).min();
+    if bus.read(|state| lacks_grant(state, intent)) {
+        // The other half stays for the grant and the revocation of the call's allowance.
+        left_for_cap = left_for_cap.map(|left| Amount::new(left.units() / 2));
+    }
     let quarter_of_limit = Amount::new(max_cap.units() / AMPLE_DIVISOR);
     let (min_cap, preferred_cap) = match estimate_fee(bus, nodes, &transfer).await {
         Ok(FeeEstimate::Planned(fee)) => {
@@ -169,6 +173,15 @@ async fn estimate_fee(
         Ok(Ok(_)) if transfer.intent.network.has_own_node() => {
             "the fee depends on the route, which the node finds only when it pays".to_owned()
         }
+        Ok(Ok(_)) if bus.read(|state| lacks_grant(state, &transfer.intent)) => {
+            "the call can be tried only when it has its allowance, after the approval".to_owned()
+        }
+        Ok(Err(PlanError::WouldFail(reason))) if transfer.is_call() => {
+            let reason = format!(
+                "the node expects the call to fail: {reason}. Check its values and its amount"
+            );
+            return Err(Refusal::new(Rule::DestinationRejects, reason));
+        }
         Ok(Ok(fee)) => return Ok(FeeEstimate::Planned(fee)),
         Ok(Err(plan_error)) => match refusal(plan_error) {
             Some(refusal) => return Err(refusal),
@@ -233,14 +246,20 @@ pub(crate) async fn estimate(
     let intent = &request.intent;
     let network = request.intent.network();
     // An internal move goes to the address of a key, which has no code.
-    let runs_code = request.internal.is_none() || !intent.asset.is_native();
-    if !runs_code || !has_contracts(network) {
+    let runs_code =
+        request.internal.is_none() || !intent.asset.is_native() || intent.call.is_some();
+    if !runs_code || !has_contracts(network) || bus.read(|state| lacks_grant(state, intent)) {
         return Ok(Estimate::Succeeds { gas: 0 });
     }
     let node = nodes.node(network).ok_or_else(|| no_node(network))?;
     let (from, tokens) =
         bus.read(|state| (address_at(state, intent.wallet, request.sender()), state.tokens()));
-    match node.estimate(&from?, &smallest_payment(intent)?, &tokens).await {
+    let estimate = if intent.call.is_some() {
+        node.estimate_call(&from?, intent, &tokens).await
+    } else {
+        node.estimate(&from?, &smallest_payment(intent)?, &tokens).await
+    };
+    match estimate {
         // This error says nothing about the payment: some providers have nodes that are behind, for example. So it
         // doesn't count as a payment that would fail.
         Err(error @ NodeError::Rejected { .. }) => Err(StepError::Unavailable(error.to_string())),

@@ -5,6 +5,7 @@
 //! |---|---|---|
 //! | approved | `plan`: reserve funds and authorise the first attempt | nothing, or the attempt |
 //! | approved, and its network has batches | `batch`: the same for many transfers together | nothing, or the batch and its attempt |
+//! | approved, and a call that needs an allowance | `call`: request the grant, which is a transfer of its own | nothing, or the grant |
 //! | signing | `sign`: orders to the signers, then record the signed transaction | orders that are repeated |
 //! | signed | `submit`: give the transaction to a node | a transaction that the node knows already |
 //! | broadcast | `watch`: wait until a block with it is final, and record that | a question that is repeated |
@@ -18,6 +19,7 @@
 //! is in the log.
 
 mod batch;
+mod call;
 mod cosigners;
 mod destination;
 mod give_up;
@@ -157,8 +159,11 @@ impl Job for Transfers {
                 | Stream::Labels,
             ) => Vec::new(),
             Wakeup::Block(network) => self.open_transfers(|transfer| {
-                let attempts = transfer.attempts();
-                attempts.is_some_and(|attempts| attempts.request.intent.network() == network)
+                // An approved call can wait for a block with its allowance, or with an earlier call.
+                transfer.request().is_some_and(|request| {
+                    request.intent.network() == network
+                        && (transfer.attempts().is_some() || request.is_call())
+                })
             }),
             Wakeup::Signers => self.open_transfers(|transfer| {
                 matches!(transfer, Transfer::Approved(_) | Transfer::Signing(_))
@@ -223,6 +228,9 @@ impl Transfers {
         // before anything else is done for the transfer.
         let on_chain = self.check_chain(id, transfer, &mut memory.watching).await?;
         if let OnChain::Over(next) = on_chain {
+            return Ok(next);
+        }
+        if let Some(next) = self.end_call_or_grant(transfer, &mut memory.signing).await? {
             return Ok(next);
         }
         if let Some(wait) = self.blocked(transfer) {

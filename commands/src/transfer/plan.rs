@@ -82,10 +82,17 @@ impl Transfers {
         if let Some(next) = self.gather(id, request, &quote).await? {
             return Ok(next);
         }
-        let estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
+        let mut estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
         // From here until the attempt is authorised, no other transfer can choose the same funds.
         let lock = self.planning_lock(wallet);
         let planning_guard = lock.lock().await;
+        if let Some(next) = self.wait_before_call(request, &estimate).await? {
+            return Ok(next);
+        }
+        // The wallet's last call may have reached its block only now, and can change the gas that this one needs.
+        if request.is_call() {
+            estimate = destination::estimate(&self.bus, &self.nodes, request).await?;
+        }
         let loaded = self.bus.read(|state| {
             let payer = Payer::of(state, request)?;
             Ok::<_, Refusal>((trusted_holders(state, &payer.key), payer))
@@ -113,6 +120,9 @@ impl Transfers {
                 return self.not_planned(id, request, would_be_repeated, plan_error).await;
             }
         };
+        if let Some(next) = self.request_grant(&request.intent).await? {
+            return Ok(next);
+        }
         let attempt =
             AttemptAuthorised { attempt: 1, unsigned, fee, key: payer.key.plan.key, signers };
         let command = Command::AuthoriseAttempt { transfer: id, attempt, spends };
@@ -184,7 +194,7 @@ impl Transfers {
         plan_error: PlanError,
     ) -> Result<Next, StepError> {
         let is_payment = !request.is_automatic();
-        // Gas with which one of the wallet's addresses can pay for moving its tokens.
+        // Gas with which one of the wallet's addresses can pay for moving its tokens. An allowance waits in the same way.
         let brings_gas =
             !is_payment && request.intent.asset.is_native() && !request.intent.includes_fee;
         let would_fail = |reason: String| format!("the node expects the payment to fail: {reason}");
@@ -196,6 +206,19 @@ impl Transfers {
                 let action = "cancel it and pay in several smaller transfers, or name the network under \
                               `upkeep` in the policy, so that small UTXOs are joined";
                 (reason, Role::Initiator, action)
+            }
+            PlanError::WouldFail(reason) if request.allows().is_some() => {
+                let action = "ask the token's issuer, who may have paused it: the server tries again by itself";
+                (
+                    format!("the node expects the token to reject the allowance: {reason}"),
+                    Role::Officer,
+                    action,
+                )
+            }
+            PlanError::WouldFail(reason) if request.is_call() => {
+                let action =
+                    "cancel the call, or remove the cause: the server tries again by itself";
+                (format!("the node expects the call to fail: {reason}"), Role::Initiator, action)
             }
             PlanError::WouldFail(reason) if is_payment => {
                 let action = "ask the payee to accept it, or cancel the transfer";

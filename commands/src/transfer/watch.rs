@@ -384,6 +384,19 @@ impl ChainLook<'_> {
             let change = self.change(self.attempts.request.intent.wallet, &outcome.transaction)?;
             Command::AbandonTransfer { transfer: id, abandoned, change }
         } else if outcome.block.succeeded {
+            let request = &self.attempts.request;
+            // Nothing could end a call that took something else. So its alarm lasts for `settled_after` blocks, and then
+            // reconciliation takes over.
+            if request.is_call()
+                && outcome.block.confirmations
+                    < u64::from(self.required.saturating_add(self.settled))
+                && let Some(alarm) = self
+                    .transfers
+                    .check_taken(&request.intent, transaction, &outcome.block.at)
+                    .await?
+            {
+                return Ok(alarm);
+            }
             let Some(command) = self.confirm_command(outcome, watching).await? else {
                 let reason = "it is final, but the child that paid for it is not";
                 let look_every = self.transfers.settings.look_every;

@@ -199,6 +199,7 @@ impl House {
             includes_fee: false,
             destination: self.payees[&desk.network].clone(),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: desk.account,
@@ -233,6 +234,7 @@ fn policy(payees: &BTreeMap<Network, Address>) -> Policy {
         network: *network,
         address: address.clone(),
         label: label("payee"),
+        calls: Vec::new(),
     };
     Policy {
         destinations: payees.iter().map(destination).collect(),

@@ -22,13 +22,14 @@ use futures::{
     stream::FuturesUnordered,
 };
 use serde_json::{Value, json};
-use strongroom_api::application::{OpenProposal, RequestTransaction};
+use strongroom_api::application::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_client::{
     Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient, direct_client, read_body,
 };
 use strongroom_domain::{
     Event, Intent, MAX_TOGETHER, ProposalId, Recorded, Stream, TransferId,
+    call::{Call, Function},
     policy::Label,
     proposal::{Booking, ProposalEvent, Subject},
     statement::Answer,
@@ -350,6 +351,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         amount,
         includes_fee,
         destination,
+        call,
         fee_cap,
         fees_from,
         expires_in_s: _,
@@ -366,6 +368,7 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         includes_fee: proposed_includes_fee,
         destination: proposed_address,
         request: proposed_invoice,
+        call: proposed_call,
         to_contract: _,
         fees_from: proposed_fees_from,
         fee_cap: proposed_fee_cap,
@@ -388,10 +391,26 @@ fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'st
         ("amount", amount == proposed_amount),
         ("includes_fee", includes_fee == proposed_includes_fee),
         ("destination", is_payee),
+        ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
         // If the order leaves these two to the server, the policy limits them.
         ("fee_cap", fee_cap.is_none_or(|cap| cap == *proposed_fee_cap)),
         ("fees_from", fees_from.is_none_or(|payer| payer == *proposed_fees_from)),
     ])
+}
+
+/// The order must have the function's whole text. The program doesn't know the policy, so with a name alone the server
+/// could choose another function that has this name.
+fn is_ordered_call(proposed: Option<&Call>, ordered: Option<&RequestedCall>) -> bool {
+    let Some(Call { function, values }) = proposed else { return ordered.is_none() };
+    let Some(RequestedCall { function: ordered_function, values: ordered_values }) = ordered else {
+        // This function sends the same bytes as a plain payment.
+        return function.as_str() == Function::RECEIVE;
+    };
+    // The server adds the checksum to addresses, which changes the case of their letters.
+    function.as_str() == ordered_function
+        && values.keys().eq(ordered_values.keys())
+        && iter::zip(values.values(), ordered_values.values())
+            .all(|(value, ordered_value)| value.eq_ignore_ascii_case(ordered_value))
 }
 
 fn first_unequal(fields: &[(&'static str, bool)]) -> Option<&'static str> {
@@ -439,6 +458,7 @@ mod tests {
             includes_fee: false,
             destination: payee.to,
             request: payee.asks.map(|(invoice, _)| invoice),
+            call: None,
             to_contract: false,
             fees_from: order.account,
             fee_cap: Amount::new(100),
@@ -467,6 +487,40 @@ mod tests {
             assert_eq!(payout_difference(&intent, &order_with(field, same)), None, "{field}");
             assert_eq!(payout_difference(&intent, &order_with(field, other)), Some(field));
         }
+    }
+
+    fn call_difference(proposed: &Value, ordered: &Value) -> Option<&'static str> {
+        let order = order_with("call", ordered.clone());
+        let call = serde_json::from_value(proposed.clone()).unwrap();
+        payout_difference(&Intent { call, ..honest(&order, order.asset.network()) }, &order)
+    }
+
+    #[test]
+    fn a_call_needs_the_orders_whole_text_and_values() {
+        let mint = "mint(address {to}, uint8 1)";
+        let call = |function: &str, values| json!({ "function": function, "values": values });
+        let proposed = call(mint, json!({ "to": ADDRESS }));
+        let same = call(mint, json!({ "to": ADDRESS.to_lowercase() }));
+        assert_eq!(call_difference(&proposed, &same), None);
+        for ordered in [
+            call("mint", json!({ "to": ADDRESS })),
+            call("mint(address {to}, uint8 2)", json!({ "to": ADDRESS })),
+            call(mint, json!({ "to": OTHER_ADDRESS })),
+            call(mint, json!({ "whom": ADDRESS })),
+            call(mint, json!({ "to": ADDRESS, "zone": "1" })),
+            call(mint, json!({})),
+        ] {
+            assert_eq!(call_difference(&proposed, &ordered), Some("call"), "{ordered}");
+        }
+        assert_eq!(call_difference(&Value::Null, &same), Some("call"));
+    }
+
+    #[test]
+    fn an_order_without_a_call_matches_only_receive() {
+        let difference = |function| call_difference(&json!({ "function": function }), &Value::Null);
+        assert_eq!(difference("receive()"), None);
+        assert_eq!(difference("deposit()"), Some("call"));
+        assert_eq!(difference("receive(uint8 1)"), Some("call"));
     }
 
     #[test]

@@ -25,7 +25,7 @@ pub(crate) enum PolicyCommand {
     Lint(Lint),
     /// Check that a policy decides as its examples expect.
     Test(Test),
-    /// Write well-known tokens as a policy file has them, each with the page where its issuer names the contract.
+    /// Write well-known tokens and contracts as a policy file has them, each with the page that names its address.
     Tokens,
     /// Compare how a policy and the one in force at the time decide about all past transfer requests.
     DryRun(DryRun),

@@ -51,9 +51,12 @@ pub(crate) fn rehearse(policy: &Policy, before: &State, recorded: &Recorded) -> 
     // The proposed policy may name the token, and the one in force not.
     let amount = policy.tokens.brief(intent.amount, intent.asset);
     let position = recorded.head.position;
+    let call = intent.call.as_ref().map(|call| format!("call {} of ", call.function.name()));
     let request = format!(
-        "entry {position}: {amount} to {} (transfer {})",
-        intent.destination, intent.transfer
+        "entry {position}: {amount} to {}{} (transfer {})",
+        call.unwrap_or_default(),
+        intent.destination,
+        intent.transfer
     );
     Some(Rehearsed { request, differences: differences(then, &proposed) })
 }

@@ -1,15 +1,17 @@
 //! `strongroom wallet new` and `wallet pay`: the shortest way to a deposit address and to a withdrawal. They send the
 //! same requests as any other caller, so people still approve the key and each payment.
 
-use std::{fs, path::Path, time::Duration};
+use std::{collections::BTreeMap, fs, path::Path, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::{Value, json};
 use strongroom_domain::{
-    AccountId, Address, Asset, KeyId, Network, ProposalId, SignerId, WalletId, key::Protocol,
-    policy::parse_amount,
+    AccountId, Address, Asset, KeyId, Network, ProposalId, SignerId, WalletId,
+    call::{Call, Function},
+    key::Protocol,
+    policy::{Policy, parse_amount, places},
 };
 use strongroom_secrets::{Existing, write_durably};
 
@@ -136,7 +138,7 @@ fn forget(file: &Path) -> Result<()> {
 
 #[derive(Args)]
 pub struct WalletPay {
-    /// The amount in whole coins, such as 0.001. The network's fee is added.
+    /// The amount in whole coins or tokens, such as 0.001. The network's fee is added.
     amount: String,
     /// The address that is paid, which the policy must allow.
     destination: String,
@@ -146,6 +148,12 @@ pub struct WalletPay {
     /// The id of the account that pays.
     #[arg(long)]
     account: AccountId,
+    /// Call this function of the destination: its name, or its whole text from the policy.
+    #[arg(long, value_name = "FUNCTION")]
+    call: Option<String>,
+    /// A value of the function. Amounts are in whole coins or tokens. Can be repeated.
+    #[arg(long = "value", value_name = "NAME=VALUE", requires = "call")]
+    values: Vec<String>,
 }
 
 impl WalletPay {
@@ -153,18 +161,52 @@ impl WalletPay {
         let server = config.connect()?;
         let account = server.get(&format!("/accounts/{}", self.account)).await?;
         let asset: Asset = field(&account, "/account/asset")?;
-        ensure!(asset.is_native(), "{asset} is a token: use the page /withdrawals/new, or the API");
-        let amount = parse_amount(&self.amount, asset.network().decimals())?;
-        let request = json!({
+        // A payment of coins needs no right to read the policy.
+        let (decimals, call) = if asset.is_native() && self.call.is_none() {
+            (asset.network().decimals(), None)
+        } else {
+            let policy: Policy = field(&server.get("/policy").await?, "/policy")?;
+            (places(&policy.tokens, asset)?, self.read_call(&policy, asset)?)
+        };
+        let amount = parse_amount(&self.amount, decimals)?;
+        let mut request = json!({
             "wallet": self.wallet, "account": self.account, "asset": asset, "amount": amount,
             "destination": self.destination,
         });
+        // A server of release 1.0 refuses this field, even if it is null.
+        if let Some((fields, call)) = request.as_object_mut().zip(call) {
+            fields.insert("call".to_owned(), json!(call));
+        }
         let answer = server.post("/transactions", &request).await?;
         // If compliance must clear the payment first, there is no proposal yet.
         if let Ok(proposal) = field(&answer, "/proposal") {
             say.text(&ask_to_approve(proposal))?;
         }
         say.json(&answer)
+    }
+
+    /// Looks the function up, because only its text says which values are amounts. The server checks all the rest.
+    fn read_call(&self, policy: &Policy, asset: Asset) -> Result<Option<Call>> {
+        let Some(name) = &self.call else { return Ok(None) };
+        let network = asset.network();
+        let contract = policy.contracts().find(|contract| {
+            contract.network == network
+                && contract.address.as_str().eq_ignore_ascii_case(&self.destination)
+        });
+        let contract = contract.context("the policy has no functions for this destination")?;
+        let function = Function::find(&contract.calls, name, asset)?;
+        let mut values = BTreeMap::new();
+        for argument in &self.values {
+            let (key, value) = argument.split_once('=').context("write --value NAME=VALUE")?;
+            let earlier = values.insert(key.to_owned(), value.to_owned());
+            ensure!(earlier.is_none(), "the value `{key}` is given twice");
+        }
+        for parameter in function.parameters(network) {
+            if let Some((unit, value)) = parameter.asset.zip(values.get_mut(parameter.name)) {
+                *value = parse_amount(value, places(&policy.tokens, unit)?)?.to_string();
+            }
+        }
+        Ok(Some(Call { function: function.clone(), values }))
     }
 }
 

@@ -8,7 +8,7 @@ use std::{
 };
 use strongroom_chains::{Estimate, Payment, Quote, SignedTx};
 use strongroom_domain::{
-    Address, Amount, Asset, Bytes, PaymentRequest, Spends, Timestamp, Token, Tokens,
+    Address, Amount, Asset, Bytes, Intent, PaymentRequest, Spends, Sums, Timestamp, Token, Tokens,
     deposit::{BlockRef, Origin},
     wallet::{OutPoint, SingleUse},
 };
@@ -72,6 +72,28 @@ pub trait ChainNode: Any + Send + Sync {
         _tokens: &'a Tokens,
     ) -> Answer<'a, Estimate> {
         Box::pin(async { Ok(Estimate::Succeeds { gas: 0 }) })
+    }
+
+    /// Simulates the call of an intent.
+    fn estimate_call<'a>(
+        &'a self,
+        _caller: &'a Address,
+        _intent: &'a Intent,
+        _tokens: &'a Tokens,
+    ) -> Answer<'a, Estimate> {
+        Box::pin(async { Ok(Estimate::Fails { reason: "this network has no calls".to_owned() }) })
+    }
+
+    /// The amounts of `tokens` that left the caller with the transaction `id` in this block, also those that no contract
+    /// has logged. `None` if no log shows any, and the node has forgotten the balances of that block.
+    fn tokens_taken<'a>(
+        &'a self,
+        _caller: &'a Address,
+        _id: &'a str,
+        _block: &'a BlockRef,
+        _tokens: &'a Tokens,
+    ) -> Answer<'a, Option<Sums>> {
+        Box::pin(async { Ok(None) })
     }
 
     /// Runs a transaction that nobody has signed yet, for networks where [`Self::estimate`] can't tell whether it

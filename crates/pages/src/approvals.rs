@@ -19,7 +19,7 @@ use strongroom_domain::{
 use strongroom_projections::{Filter, PROPOSALS, Row, TRANSFERS};
 
 use crate::{
-    cells,
+    calls, cells,
     escape::{Markup, markup},
     format::{self, full_amount, time_left, words},
     frame::{Page, PageContext},
@@ -72,6 +72,12 @@ pub(super) fn largest_first(context: &PageContext) -> Vec<&Row> {
 /// `None` if the proposal isn't about a withdrawal.
 fn proposed_transfer(proposal: &Row) -> Option<ProposedTransfer> {
     serde_json::from_value(proposal.get("subject").get("transfer")?.clone()).ok()
+}
+
+/// The function and the values of a proposed call. `None` for other proposals.
+fn call_facts(context: &PageContext, proposal: &Row) -> Option<Markup> {
+    let intent = proposed_transfer(proposal)?.intent;
+    Some(calls::facts(context, intent.call.as_ref()?, intent.network))
 }
 
 /// Says what is unusual about a withdrawal. Empty for other proposals.
@@ -172,7 +178,10 @@ fn adds_key(proposal: &Row, person: &str) -> bool {
 
 pub(super) fn title(proposal: &Row) -> String {
     if let Some(transfer) = proposed_transfer(proposal) {
-        return format!("Pay {}", transfer.known_as);
+        return match transfer.intent.call {
+            Some(call) => format!("Call {} of {}", call.function.name(), transfer.known_as),
+            None => format!("Pay {}", transfer.known_as),
+        };
     }
     match proposal.text("kind") {
         "book" => format!("Booking {}", proposal.text("reference")),
@@ -232,7 +241,7 @@ struct AnswerObject {
 
 /// The end of the sentence `You approved`.
 fn answer_object(context: &PageContext, proposal: &Row) -> Markup {
-    markup(&match proposed_transfer(proposal) {
+    markup(&match proposed_transfer(proposal).filter(|transfer| transfer.intent.call.is_none()) {
         Some(ProposedTransfer { intent, known_as, .. }) => AnswerObject {
             amount: Some(full_amount(&context.tokens, intent.amount, intent.asset)),
             name: known_as.to_string(),

@@ -20,6 +20,7 @@
 mod address;
 mod approvals;
 pub mod assets;
+mod calls;
 mod cells;
 mod chart;
 mod clearances;

@@ -1,16 +1,21 @@
 //! `/withdrawals/new`: the form for a withdrawal. It shows the policy's answer before anything is requested.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{application::RequestTransaction, failure::Failure, rest::Problem};
-use strongroom_domain::{Amount, Asset, ClientId, Date, Network, PersonId, policy::Destination};
+use strongroom_domain::{
+    Amount, Asset, ClientId, Date, Network, PersonId,
+    call::{Call, CallParameter, Function},
+    policy::Destination,
+};
 use strongroom_projections::{ACCOUNTS, ADDRESSES, CLIENTS, Filter, Row, TRANSFERS, WALLETS};
 use uuid::Uuid;
 
 use crate::{
+    calls,
     escape::Markup,
     format::{
         address, amount_text, asset_name, duration, full_amount, name, network_name, short_id,
@@ -37,11 +42,22 @@ struct FormValues {
     destination: String,
     /// An address or an invoice that the person has typed instead.
     address: String,
+    /// The whole text of one of the destination's functions.
+    function: String,
     amount: String,
     fee_cap: String,
     reference: String,
     /// The idempotency key. It is in the URL, so going back and sending again does nothing twice.
     key: String,
+    /// The values of the function, each as `value-NAME`.
+    #[serde(flatten)]
+    values: BTreeMap<String, String>,
+}
+
+impl FormValues {
+    fn value(&self, name: &str) -> &str {
+        self.values.get(&format!("value-{name}")).map_or("", |value| value.trim())
+    }
 }
 
 #[derive(Template)]
@@ -89,6 +105,17 @@ struct Payer {
     destination: Option<Destination>,
 }
 
+impl Payer {
+    /// The functions of the chosen destination.
+    fn functions(&self) -> &[Function] {
+        self.destination.as_ref().map_or(&[], |destination| &destination.calls)
+    }
+
+    fn function(&self, form: &FormValues) -> Option<&Function> {
+        self.functions().iter().find(|function| function.as_str() == form.function)
+    }
+}
+
 struct Preview {
     /// The reason why the policy forbids the withdrawal.
     reason: Option<String>,
@@ -100,6 +127,8 @@ struct Preview {
     amount: Markup,
     asset: String,
     destination: Markup,
+    /// The function and the values of a call.
+    call: Option<Markup>,
     /// The estimate, if there is one.
     fee: Option<Markup>,
     fee_cap: Markup,
@@ -293,22 +322,49 @@ async fn check_form(
     if typed.is_some() && listed.is_some() {
         "Choose a destination or type an address, but not both.".clone_into(&mut mistakes.address);
     }
+    let call = read_call(context, form, payer, &mut mistakes.request);
+    if call.is_none() && !payer.functions().is_empty() {
+        return Ok(None);
+    }
     let complete = amount.zip(typed.or(listed)).filter(|_| mistakes.first().is_none());
     let Some((amount, destination)) = complete else { return Ok(None) };
     let reference = Some(form.reference.trim()).filter(|text| !text.is_empty());
     let body = json!({
         "account": form.account, "wallet": form.wallet, "asset": asset, "amount": amount,
-        "destination": destination, "fee_cap": fee_cap, "reference": reference,
+        "destination": destination, "fee_cap": fee_cap, "reference": reference, "call": call,
         "ordered": reference.map(|_| Date::of(context.now).to_string()),
     });
     // A refusal is an answer for the person, but damage must stop the page.
-    match preview_withdrawal(context, body).await {
+    match preview_withdrawal(context, body, call.as_ref()).await {
         Ok(preview) => return Ok(Some(preview)),
         Err(failure @ Failure::Corrupt(_)) => return Err(failure),
         Err(Failure::Address(reason)) => mistakes.address = reason,
         Err(failure) => mistakes.request = failure.to_string(),
     }
     Ok(None)
+}
+
+/// `None` until the person has chosen a function, and entered all of its values.
+fn read_call(
+    context: &PageContext,
+    form: &FormValues,
+    payer: &Payer,
+    mistake: &mut String,
+) -> Option<Call> {
+    let function = payer.function(form)?;
+    let mut values = BTreeMap::new();
+    for CallParameter { name, asset, .. } in function.parameters(payer.asset.network()) {
+        let mut value = Some(form.value(name)).filter(|text| !text.is_empty())?.to_owned();
+        if let Some(asset) = asset {
+            let Some(amount) = read_amount(context, &value, asset, mistake) else {
+                *mistake = format!("The value “{name}”: {mistake}");
+                return None;
+            };
+            value = amount.to_string();
+        }
+        values.insert(name.to_owned(), value);
+    }
+    Some(Call { function: function.clone(), values })
 }
 
 /// `None` if the field is empty or wrong.
@@ -328,7 +384,11 @@ fn read_amount(
 }
 
 /// Asks the policy about the withdrawal, without recording anything.
-async fn preview_withdrawal(context: &PageContext, mut body: Value) -> Result<Preview, Failure> {
+async fn preview_withdrawal(
+    context: &PageContext,
+    mut body: Value,
+    call: Option<&Call>,
+) -> Result<Preview, Failure> {
     let request: RequestTransaction = serde_json::from_value(body.clone())
         .map_err(|error| Failure::Malformed(error.to_string()))?;
     let answer = context.application.preview_transfer(&context.caller, request.clone()).await?;
@@ -349,6 +409,7 @@ async fn preview_withdrawal(context: &PageContext, mut body: Value) -> Result<Pr
         amount: full_amount(&context.tokens, request.amount, request.asset),
         asset: asset_and_value(context, request.amount, request.asset),
         destination: address(&request.destination),
+        call: call.map(|call| calls::facts(context, call, request.asset.network())),
         fee: answer.fee.map(|fee| full_amount(&context.tokens, fee, fee_asset)),
         fee_cap: full_amount(&context.tokens, answer.fee_cap, fee_asset),
         body: body.to_string(),

@@ -154,7 +154,12 @@ fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Resul
             if address.is_any() {
                 return Err(malformed("`any` would allow every address: enter one address"));
             }
-            next.destinations.push(Destination { network: *network, address, label });
+            next.destinations.push(Destination {
+                network: *network,
+                address,
+                label,
+                calls: Vec::new(),
+            });
             canonicalise(&mut next)?;
         }
         PolicyEdit::RemoveDestination { network, remove } => {

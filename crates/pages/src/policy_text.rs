@@ -17,8 +17,8 @@ use crate::{
     frame::PageContext,
 };
 
-/// How the names of facts about destinations begin.
-pub(super) const DESTINATION_FACT: &str = "may pay ";
+/// The beginning of the names of facts about destinations: `may pay` and `may call`.
+pub(super) const DESTINATION_FACT: &str = "may ";
 
 #[derive(Template)]
 #[template(path = "policy-differences.html")]

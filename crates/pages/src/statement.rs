@@ -125,6 +125,13 @@ pub(super) struct PaymentFact {
 impl PaymentFact {
     /// Shortens amounts, times and the client exactly as `statement.js` does.
     fn new(line: &Line<'_>) -> Self {
+        // The name of a call's value stands in braces, as in its function. So `to` can't pass for the line `To`.
+        if line.name.is_empty()
+            && let Some((name, value)) = line.value.trim_start().split_once(':')
+        {
+            let value = short_value(value.trim_start());
+            return Self { number: line.number, name: format!("{{{name}}}"), value };
+        }
         let value = match line.name {
             "PAY" | "Fee at most" => short_amount(line.value),
             "UNUSUAL" => short_time(line.value).unwrap_or_else(|| line.value.to_owned()),
@@ -136,6 +143,11 @@ impl PaymentFact {
         };
         Self { number: line.number, name: line.name.to_owned(), value }
     }
+}
+
+/// Shortens a value of a call if it is an amount.
+pub(super) fn short_value(value: &str) -> String {
+    if value.contains(" (") { short_amount(value) } else { value.to_owned() }
 }
 
 /// `1250.50000000 LTC (125050000000 litoshi)` becomes `1,250.5 LTC`. Nothing is rounded.
@@ -156,6 +168,10 @@ fn short_time(fact: &str) -> Option<String> {
 }
 
 impl PaymentFacts {
+    pub(super) fn is_call(&self) -> bool {
+        self.others.iter().any(|fact| fact.name == "Calls")
+    }
+
     /// `None` if the statement isn't about a payment.
     pub(super) fn read(text: &str) -> Option<Self> {
         let lines = request_lines(text);

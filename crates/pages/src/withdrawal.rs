@@ -14,7 +14,7 @@ use strongroom_projections::{Row, TRANSFERS};
 
 use crate::{
     approvals::answerer,
-    cells,
+    calls, cells,
     escape::{Markup, markup},
     format::{
         self, Tone, asset_name, compared_address, copyable_id, duration, entry, exact_time,
@@ -178,12 +178,14 @@ fn fee(context: &PageContext, row: &Row, column: &str) -> Result<Markup, Failure
     Ok(full_amount(&context.tokens, row.read(column)?, coin))
 }
 
-fn progress(state: &str) -> String {
+fn progress(row: &Row) -> String {
+    let state = row.text("state");
     match state {
         "checking" => "is being checked".to_owned(),
         "awaiting-approval" => "is awaiting approval".to_owned(),
         "signing" => "is being signed".to_owned(),
         "broadcast" => "is sent".to_owned(),
+        "confirmed" if !row.get("call").is_null() => "is carried out".to_owned(),
         "confirmed" => "is paid".to_owned(),
         "approved" | "signed" => format!("is {state}"),
         "failed" | "expired" => format!("has {state}"),

@@ -7,9 +7,10 @@ use strongroom_projections::{Filter, Row, TRANSFERS};
 
 use crate::{
     approvals::{agreed, missing_approvers},
+    calls,
     escape::Markup,
     format::{
-        Tone, confirmations, duration, name, plain, seconds_between, short_address, state,
+        Tone, confirmations, duration, joined, name, plain, seconds_between, short_address, state,
         state_as, value_or_none,
     },
     frame::{Page, PageContext},
@@ -145,6 +146,7 @@ fn line(context: &PageContext, row: &Row) -> Result<WithdrawalLine, Failure> {
         client: match row.get("client").as_str() {
             Some(client) => name(row.text("client_label"), client),
             None if !row.get("batch").is_null() => plain("A batch of withdrawals"),
+            None if !row.get("allows").is_null() => plain("The allowance of a call"),
             None => plain("Between our wallets"),
         },
         destination: destination_name(row),
@@ -175,16 +177,21 @@ pub(super) fn transfer_state(context: &PageContext, row: &Row) -> Markup {
         (Some(_), _) => state_as(Tone::Stopped, "Frozen"),
         (None, "awaiting-approval") => state_as(Tone::Waits, "To approve"),
         (None, "broadcast") => state_as(Tone::Going, "Sent"),
+        (None, "confirmed") if !row.get("call").is_null() => state_as(Tone::Paid, "Called"),
         (None, "confirmed") => state_as(Tone::Paid, "Paid"),
         (None, other) => state(other),
     }
 }
 
-/// The policy's name for a transfer's destination, or its short address.
+/// The policy's name for a transfer's destination, or its short address. A call begins with what it does there.
 pub(super) fn destination_name(row: &Row) -> Markup {
-    match row.text("destination_label") {
+    let destination = match row.text("destination_label") {
         "" => short_address(row.text("destination")),
         label => plain(label),
+    };
+    match calls::action(row) {
+        Some(action) => joined(&[plain(&action), plain(" "), destination]),
+        None => destination,
     }
 }
 
@@ -224,7 +231,12 @@ pub(super) fn waiting(context: &PageContext, row: &Row) -> Result<String, Failur
         }
         _ => confirmations(row).map_or_else(
             // Pages put "Waiting for" before it, and the reason about observers is a whole sentence.
-            || row.text("waiting").trim_start_matches("it waits for ").to_owned(),
+            || {
+                row.text("waiting")
+                    .trim_start_matches("it waits for ")
+                    .trim_start_matches("waiting for ")
+                    .to_owned()
+            },
             |so_far| format!("the blockchain: {so_far}"),
         ),
     })

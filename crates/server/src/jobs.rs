@@ -13,6 +13,7 @@ use strongroom_api::{
 };
 use strongroom_commands::{
     Bus, ChainNodes,
+    allowances::Allowances,
     ceremony::Ceremonies,
     checkpoints::Checkpoints,
     clearances::Clearances,
@@ -92,8 +93,8 @@ pub(super) fn start(
     if config.log_location().is_postgres_cluster() {
         worker.start(Replicas(bus.clone()));
     }
-    let settings = transfer_settings(&config.pace);
     worker.start(Moves { bus: bus.clone(), nodes: Arc::clone(&nodes) });
+    worker.start(Allowances { bus: bus.clone(), nodes: Arc::clone(&nodes) });
     worker.start(Ceremonies {
         bus: bus.clone(),
         signers: signers.clone(),
@@ -131,7 +132,7 @@ pub(super) fn start(
         signers.clone(),
         checkpoints.clone(),
         Arc::clone(&nodes),
-        settings,
+        transfer_settings(&config.pace),
     ));
     if let Some(config) = &config.traces {
         worker.start(Traces::new(config, bus, projections, &signers)?);

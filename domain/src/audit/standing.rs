@@ -32,7 +32,7 @@ pub struct Authorised<'log> {
     members: Vec<AuthorisedMember<'log>>,
 }
 
-/// A transfer that a batch may pay.
+/// A transfer that a batch may pay, or a call that may get its allowance.
 #[derive(Clone, Copy, Debug)]
 pub struct AuthorisedMember<'log> {
     pub intent: &'log Intent,
@@ -41,7 +41,8 @@ pub struct AuthorisedMember<'log> {
 }
 
 impl<'log> Authorised<'log> {
-    /// The transfers that the attempt pays if it is a batch's. Empty for its cancellation.
+    /// The transfers that the attempt pays if it is a batch's, or the call if it grants an allowance. Empty for a
+    /// cancellation.
     pub fn members(&self) -> &[AuthorisedMember<'log>] {
         &self.members
     }
@@ -148,6 +149,10 @@ pub(super) fn authorised(
         // cost.
         Some(ReturnPurpose::Child { .. }) | None if request.is_automatic() => {
             decision::check_allowed(state, request)?;
+            // A contract can use its allowance without the call, so the grant must pass as if it were the call.
+            if let Some(call) = decision::calls::granted_call(state, request) {
+                members.push(check_granted_call(state, call, now, valid_at)?);
+            }
         }
         // Nobody approves a batch. Each member must pass as if it were paid alone.
         Some(ReturnPurpose::Child { .. }) | None if request.is_batch() => {
@@ -178,8 +183,8 @@ pub(super) fn authorised(
     })
 }
 
-/// Checks for a transfer that a batch pays, or is about to pay, all that a single payment must pass. Its approval must
-/// not have expired at `valid_at`.
+/// Checks for a transfer that a batch pays, or a call that gets an allowance, all that a single payment must pass. Its
+/// approval must not have expired at `valid_at`.
 pub fn check_member(
     state: &State,
     id: TransferId,
@@ -195,6 +200,19 @@ pub fn check_member(
     let request = state.request(id)?;
     let delay_s = check(request).map_err(|refusal| refusal.for_member(id))?;
     Ok(AuthorisedMember { intent: &request.intent, delay_s: delay_s.max(request.delay_s) })
+}
+
+fn check_granted_call(
+    state: &State,
+    call: TransferId,
+    now: Timestamp,
+    valid_at: Timestamp,
+) -> Result<AuthorisedMember<'_>, Refusal> {
+    // After the rule `transfer-state` the server would ask again for ever, and block the wallet's nonces.
+    if state.transfer(call).request().is_none() {
+        return Rule::SignerQuorum.refuse("its call has ended");
+    }
+    check_member(state, call, now, valid_at)
 }
 
 /// Checks that the payment may be cancelled. This needs an approval only if the log has a signed
@@ -300,12 +318,10 @@ pub(super) fn demand_by_own_clock(
     if arrived_at.is_none() && late.is_empty() {
         return Ok(0);
     }
-    let Some(attempts) = state.transfer(id).attempts() else {
-        return Rule::TransferState.refuse("the transfer has no attempt");
-    };
-    let request = &attempts.request;
+    let request = state.request(id)?;
+    let returns = state.transfer(id).attempts().and_then(|attempts| attempts.returns);
     // A cancellation pays nobody, and limits over time don't concern internal moves.
-    if matches!(attempts.returns, Some(ReturnPurpose::Cancellation)) || request.is_automatic() {
+    if returns == Some(ReturnPurpose::Cancellation) || request.is_automatic() {
         return Ok(0);
     }
     let decided = decision::judge_by_own_clock(state, request, arrived_at, late)?;

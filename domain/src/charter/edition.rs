@@ -43,6 +43,14 @@ fn edition_begun_by(event: &Event) -> Option<u32> {
 }
 
 impl CharterInForce {
+    pub fn check_calls_edition(&self) -> Result<(), Refusal> {
+        if self.edition >= 2 {
+            return Ok(());
+        }
+        Rule::Edition
+            .refuse("calls of contracts need edition 2 of the log: propose that edition first")
+    }
+
     /// Editions only go up, so that nobody can bring back a rule that had a fault.
     pub(super) fn change_edition(&mut self, edition: u32) -> Result<(), Refusal> {
         if edition <= self.edition {

@@ -31,7 +31,7 @@ pub use witnessing::{
 
 use crate::{
     Aggregate, Bytes, Corrupt, Digest, Head, LogId, PersonId, Refusal, Rule, SignerId, Timestamp,
-    policy::{AllowlistDates, Label, Policy},
+    policy::{AllowlistDates, Destination, Label, Policy},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -145,7 +145,7 @@ impl CharterInForce {
         policy.tightens(&self.policy).map_err(looser)
     }
 
-    /// Destinations that are new on the allowlist count as added at `at`.
+    /// Destinations that are new on the allowlist, or have other functions than before, count as added at `at`.
     fn put_in_force(&mut self, policy: &Policy, at: Timestamp) {
         let mut since = AllowlistDates::new();
         for destination in &policy.destinations {
@@ -156,6 +156,16 @@ impl CharterInForce {
                 .entry(destination.network)
                 .or_default()
                 .insert(destination.address.clone(), added_at);
+        }
+        for Destination { network, address, .. } in
+            policy.contracts().chain(self.policy.contracts())
+        {
+            if policy.functions(*network, address) != self.policy.functions(*network, address)
+                && let Some(added_at) =
+                    since.get_mut(network).and_then(|dates| dates.get_mut(address))
+            {
+                *added_at = at;
+            }
         }
         self.destinations_since = since;
         self.policy = policy.clone();

@@ -115,6 +115,7 @@ fn intent_of(state: &State, id: TransferId, members: &[&Intent]) -> Result<Inten
         fee_cap: sum(members.iter().map(|member| member.fee_cap))?,
         destination: change.clone(),
         request: None,
+        call: None,
         to_contract: false,
         ..(*first).clone()
     })

@@ -28,11 +28,23 @@ fn check_scope(state: &State, scope: &FreezeScope) -> Result<(), Refusal> {
 
 /// Refuses a payment that a freeze covers, or whose fee a frozen client would pay.
 pub fn check(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    // A freeze of a token's contract must not keep others' allowances for that token alive.
+    if intent.amount.is_zero()
+        && intent.call.as_ref().is_some_and(|call| call.function.is_revocation())
+    {
+        return check_payers(state, intent);
+    }
     for id in intent.payers() {
         let claim = state.claim(id)?;
         state.freezes.check(intent, claim.client)?;
     }
     Ok(())
+}
+
+/// Like [`check`], but ignores a freeze of the destination.
+fn check_payers(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let check_payer = |id| state.freezes.check_payer(intent.wallet, state.claim(id)?.client);
+    intent.payers().into_iter().try_for_each(check_payer)
 }
 
 /// Like [`check`], for a transfer's attempt with this purpose. A freeze of one member stops the payment of a batch. It
@@ -42,6 +54,10 @@ pub fn check_request(
     request: &TransferRequest,
     returns: Option<ReturnPurpose>,
 ) -> Result<(), Refusal> {
+    // A call of a frozen contract can be cancelled, because the revocation of its allowance waits behind it.
+    if request.is_call() && returns == Some(ReturnPurpose::Cancellation) {
+        return check_payers(state, &request.intent);
+    }
     if !request.is_batch() {
         return check(state, &request.intent);
     }

@@ -7,6 +7,7 @@
 
 mod ask;
 pub(crate) mod batch;
+pub(crate) mod calls;
 mod ceiling;
 mod ceremony;
 pub(crate) mod clearance;
@@ -233,6 +234,9 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
             batch::authorise(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
         }
         C::RecordRefusal { transfer, refused } => {
+            if refused.rule == Rule::CallInvalid {
+                state.charter.in_force()?.check_calls_edition()?;
+            }
             state.ask_transfer(transfer, transfer::Command::RecordRefusal(refused))
         }
         C::RecordPartial { transfer, partial } => payment::record_partial(state, transfer, partial),

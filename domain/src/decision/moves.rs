@@ -2,7 +2,7 @@
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
-use super::{Decided, Events, ceiling, custody, freeze, holds, own_node};
+use super::{Decided, Events, calls, ceiling, custody, freeze, holds, own_node};
 use crate::{
     AccountId, AddressPath, Amount, Asset, Branch, Budget, DepositId, Intent, Network, ProposalId,
     Refusal, Rule, State, Sums, Timestamp, WalletId,
@@ -89,7 +89,11 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     freeze::check(state, intent)?;
     state.key(holding.key).active()?;
     check_spent(holding, requested)?;
-    if holding.network.has_own_node() {
+    if let Some(call) = internal.allows {
+        calls::check_move(state, call, requested, now)?;
+    } else if intent.call.is_some() {
+        return refuse("only the moves of an allowance call a contract");
+    } else if holding.network.has_own_node() {
         own_node::check_move(state, requested)?;
     } else {
         check_destination(state, holding, requested, &limits)?;
@@ -308,6 +312,11 @@ pub(super) fn check_coins(
     }
 }
 
+/// Returns the move if its destination gets something. Joined UTXOs come back as change, and an allowance moves nothing.
+fn arriving_move(request: &TransferRequest) -> Option<&Move> {
+    request.internal.as_ref().filter(|internal| !request.joins_coins() && internal.allows.is_none())
+}
+
 /// Adds what a final move moved to the destination's wallet.
 pub(super) fn arrive(
     state: &State,
@@ -315,8 +324,7 @@ pub(super) fn arrive(
     paid: Amount,
     outpoint: OutPoint,
 ) -> Decided {
-    // If a move only joins UTXOs of its wallet, the result comes back as change.
-    let Some(Move { to, .. }) = request.internal.as_ref().filter(|_| !request.joins_coins()) else {
+    let Some(Move { to, .. }) = arriving_move(request) else {
         return Ok(Events::default());
     };
     let from = request.intent.wallet;
@@ -374,7 +382,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
     let request = &payment.attempts.request;
     let paid = payment.confirmed.paid;
     let outpoint = payment.confirmed.outpoint();
-    let Some(Move { to, .. }) = request.internal.as_ref().filter(|_| !request.joins_coins()) else {
+    let Some(Move { to, .. }) = arriving_move(request) else {
         return Ok(Events::default());
     };
     let tokens = match &payment.spent {

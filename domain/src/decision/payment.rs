@@ -4,7 +4,9 @@
 //! for example because every signer that an attempt named has abstained. `chains` builds and reads
 //! the transactions.
 
-use super::{Decided, Events, batch, freeze, holds, moves, observers, proposal, signers, stuck};
+use super::{
+    Decided, Events, batch, calls, freeze, holds, moves, observers, proposal, signers, stuck,
+};
 use crate::{
     Amount, FundsModel, Intent, ProposalId, Refusal, Rule, State, Timestamp, TransferId,
     cancellation,
@@ -99,6 +101,8 @@ pub(super) fn authorise(
     }
     freeze::check_request(state, request, None)?;
     check_released(request, request.delay_s, now)?;
+    calls::check_allowance(state, id)?;
+    calls::check_nonce(state, request, &spends)?;
     check_attempt(state, intent, &attempt)?;
     signers::check_programs(state, &attempt.signers)?;
     let reserve_balance = |account_nonce, own_pays_fee| {

@@ -4,7 +4,7 @@
 //! stricter policy does.
 
 use super::{
-    Decided, clearance, clients, custody, freeze, holds, own_node,
+    Decided, calls, clearance, clients, custody, freeze, holds, own_node,
     proposal::{self, NewProposal},
 };
 use crate::{
@@ -66,6 +66,10 @@ pub(super) fn record_request(
     let charter = state.charter.in_force()?;
     let client = state.claim(intent.account)?.client;
     custody::check_admitted(state, intent.asset)?;
+    if refills.is_some() && intent.call.is_some() {
+        return Rule::InternalMove.refuse("a refill can't call a contract");
+    }
+    calls::check_request(state, intent)?;
     check_token(&charter.policy, intent)?;
     custody::check_restricted(state, intent)?;
     freeze::check(state, intent)?;
@@ -193,11 +197,11 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
     Ok(())
 }
 
-/// Refuses to pay a token to its own contract.
+/// Refuses to pay a token to its own contract. A call can do that, for example to burn it.
 fn check_token(policy: &Policy, intent: &Intent) -> Result<(), Refusal> {
     let contract = policy.tokens.get(intent.asset).map(|token| token.id.contract().as_str());
     let to = intent.destination.as_str();
-    if contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
+    if intent.call.is_none() && contract.is_some_and(|contract| contract.eq_ignore_ascii_case(to)) {
         let reason = "the destination is the token's own contract, where tokens are lost";
         return Rule::DestinationRejects.refuse(reason);
     }

@@ -28,7 +28,8 @@ events! {
         pub origin: Origin,
         /// The outpoint `txid:vout`, or `txid:vout#symbol` for a token in that output; the transaction's
         /// id, `id#number` where one transaction can pay us several times (`id#number.n` if an EVM token's
-        /// log is about several items); or the difference that reconciliation found.
+        /// log is about several items); `id#call.symbol` for what a call of ours brought without a log; or the
+        /// difference that reconciliation found.
         pub place: String,
         pub block: BlockRef,
         /// The addresses that paid. `None` if the server's node can't tell, or if there are too many.

@@ -122,6 +122,12 @@ impl Freezes {
         self.check_scopes(&covering_scopes(intent, client))
     }
 
+    /// Like [`Self::check`], for a transaction that pays no destination.
+    pub(crate) fn check_payer(&self, wallet: WalletId, client: ClientId) -> Result<(), Refusal> {
+        self.check_client(client)?;
+        self.check_scopes(&[FreezeScope::Wallet(wallet)])
+    }
+
     /// Refuses a booking out of this client's accounts if a freeze covers it.
     pub(crate) fn check_client(&self, client: ClientId) -> Result<(), Refusal> {
         self.check_scopes(&[FreezeScope::Everything, FreezeScope::Client(client)])

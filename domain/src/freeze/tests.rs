@@ -26,6 +26,7 @@ fn intent() -> Intent {
         includes_fee: false,
         destination: payee(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: AccountId(Uuid::from_u128(2)),

@@ -35,7 +35,8 @@ pub use span::Span;
 pub use visits::Visits;
 
 use crate::{
-    AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, clients::Clients,
+    AccountId, Address, Amount, Bytes, ClientId, Intent, Network, Tokens, call::Function,
+    clients::Clients,
 };
 use evaluate::{Evaluation, RuleAnswer};
 use serde::{Deserialize, Serialize};
@@ -50,6 +51,9 @@ pub struct Destination {
     pub address: Address,
     /// Approvers see this name.
     pub label: Label,
+    /// The functions that wallets may call. A destination that has any gets no plain payments.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub calls: Vec<Function>,
 }
 
 /// The rules in force, until a quorum changes them or an officer tightens them.
@@ -162,6 +166,16 @@ impl Policy {
             || self.destinations.iter().filter(move |destination| destination.network == network);
         let own = on_network().find(|destination| destination.address == *address);
         own.or_else(|| on_network().find(|destination| destination.address.is_any()))
+    }
+
+    /// Returns the functions that the allowlist has for an address.
+    pub fn functions(&self, network: Network, address: &Address) -> &[Function] {
+        self.listed(network, address).map_or(&[], |destination| &destination.calls)
+    }
+
+    /// Returns the destinations that have functions.
+    pub fn contracts(&self) -> impl Iterator<Item = &Destination> {
+        self.destinations.iter().filter(|destination| !destination.calls.is_empty())
     }
 
     /// Returns the allowlist's name for a destination.

@@ -63,13 +63,7 @@ pub fn policy_facts(policy: &Policy) -> BTreeMap<String, String> {
 
 /// Returns each fact of a policy under its name.
 fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
-    let mut facts = BTreeMap::new();
-    for destination in &policy.destinations {
-        let whom =
-            if destination.address.is_any() { "anybody" } else { destination.address.as_str() };
-        let key = format!("may pay {whom} on {}", destination.network);
-        facts.insert(key, format!("known as {}", destination.label));
-    }
+    let mut facts = allowlist(policy);
     for rule in &policy.rules {
         facts.insert(format!("rule {}", rule.id), describe_rule(&policy.tokens, rule));
     }
@@ -123,6 +117,24 @@ fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
             duration(source.max_age_s)
         );
         facts.insert("prices".to_owned(), fact);
+    }
+    facts
+}
+
+/// Returns a fact for each destination, or for each of its functions.
+fn allowlist(policy: &Policy) -> BTreeMap<String, String> {
+    let mut facts = BTreeMap::new();
+    for destination in &policy.destinations {
+        let whom =
+            if destination.address.is_any() { "anybody" } else { destination.address.as_str() };
+        let network = destination.network;
+        let known_as = format!("known as {}", destination.label);
+        for function in &destination.calls {
+            facts.insert(format!("may call {whom} on {network} with {function}"), known_as.clone());
+        }
+        if destination.calls.is_empty() {
+            facts.insert(format!("may pay {whom} on {network}"), known_as);
+        }
     }
     facts
 }

@@ -139,7 +139,9 @@ fn unusual_numbers(list: &[ListedProposal<'_>]) -> String {
     let mut numbers = Vec::new();
     for (listed, number) in list.iter().zip(1_usize..) {
         if let Subject::Transfer(transfer) = &listed.opened.subject
-            && (!transfer.unusual.is_empty() || transfer.intent.to_contract)
+            && (!transfer.unusual.is_empty()
+                || transfer.intent.to_contract
+                || transfer.intent.call.is_some())
         {
             numbers.push(number.to_string());
         }

@@ -8,7 +8,7 @@
 
 use super::{MoveRequested, TransferRequest};
 use crate::{
-    AddressPath, ProposalId, Refusal, Sums, WalletId,
+    AddressPath, ProposalId, Refusal, Sums, TransferId, WalletId,
     wallet::{OutPoint, Wallet, paid_successor},
 };
 use serde::{Deserialize, Serialize};
@@ -28,11 +28,14 @@ pub struct Move {
     pub rotation: Option<ProposalId>,
     /// The UTXOs to spend. Empty on networks with accounts, and for a refill, which can spend any.
     pub utxos: Vec<OutPoint>,
+    /// The call whose allowance this move grants or revokes. It moves nothing then.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub allows: Option<TransferId>,
 }
 
 impl Move {
     pub(super) const fn refill(to: WalletId) -> Self {
-        Self { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() }
+        Self { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None }
     }
 }
 
@@ -44,6 +47,16 @@ impl From<&MoveRequested> for TransferRequest {
 }
 
 impl TransferRequest {
+    /// See [`Move::allows`].
+    pub fn allows(&self) -> Option<TransferId> {
+        self.internal.as_ref()?.allows
+    }
+
+    /// Returns whether somebody requested it as a call. The moves of an allowance call a function too, but don't count.
+    pub const fn is_call(&self) -> bool {
+        self.intent.call.is_some() && self.internal.is_none()
+    }
+
     /// The wallet's address that pays, on networks with accounts.
     pub fn sender(&self) -> AddressPath {
         self.internal.as_ref().map_or(AddressPath::OWN, |internal| internal.from)
@@ -74,8 +87,9 @@ impl TransferRequest {
     /// key. Besides internal moves, this concerns clients' payments from a rotated wallet to their own
     /// address at its successor, which people make for what is too little for a sweep.
     pub fn own_receiver(&self, wallets: &BTreeMap<WalletId, Wallet>) -> Option<WalletId> {
-        // On Lightning, the destination of a move is a channel or a peer, and no wallet's key gives that.
-        let has_address = !self.intent.network().has_own_node();
+        // On Lightning, the destination of a move is a channel or a peer, and no wallet's key gives that. That of an
+        // allowance is a token's contract.
+        let has_address = !self.intent.network().has_own_node() && self.allows().is_none();
         let moved_to = self.internal.as_ref().filter(|_| has_address).map(|internal| internal.to);
         moved_to.or_else(|| paid_successor(wallets, &self.intent))
     }

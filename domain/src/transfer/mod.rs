@@ -157,7 +157,13 @@ impl Transfer {
         Some(self.attempts()?.signed.as_ref()?.transaction.as_str())
     }
 
-    pub(crate) const fn is_confirmed(&self) -> bool {
+    /// Returns whether it is approved, and the log has no signed transaction of it.
+    pub fn awaits_signature(&self) -> bool {
+        matches!(self, Self::Approved(_))
+            || self.attempts().is_some_and(|attempts| attempts.complete.is_empty())
+    }
+
+    pub const fn is_confirmed(&self) -> bool {
         matches!(self, Self::Confirmed(_) | Self::Closed(Closed::Confirmed))
     }
 
@@ -275,7 +281,7 @@ impl Transfer {
 }
 
 fn request(proposal: ProposalId, requested: Requested) -> Result<Vec<TransferEvent>, Refusal> {
-    if requested.intent.amount.is_zero() {
+    if requested.intent.amount.is_zero() && requested.intent.call.is_none() {
         return Rule::AmountInvalid.refuse("the amount must be more than zero");
     }
     match requested.decision.allowed() {

@@ -24,6 +24,7 @@ fn intent() -> Intent {
         includes_fee: false,
         destination: "rltc1qexchange".parse().expect("an address"),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: AccountId(Uuid::from_u128(4)),

@@ -230,6 +230,7 @@ mod tests {
             includes_fee: false,
             destination: "somewhere".parse().unwrap(),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: AccountId(id),

@@ -34,7 +34,12 @@ fn second_edition() -> Book {
     governance::change(&mut book, 0xb1, PeopleChange::ChangeEdition { edition: 2 });
     crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0xb2)), |policy| {
         let network = LTC.network();
-        let other = Destination { network, address: address(OTHER_PAYEE), label: label("other") };
+        let other = Destination {
+            network,
+            address: address(OTHER_PAYEE),
+            label: label("other"),
+            calls: Vec::new(),
+        };
         policy.destinations.push(other);
         policy.cancellation_fees.insert(network, Amount::new(9_000));
     });

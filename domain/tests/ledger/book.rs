@@ -144,7 +144,12 @@ impl Book {
     /// 600 000 in the wallet and the account of [`ETH_WALLET`], on another network with ECDSA.
     pub(crate) fn on(network: Network) -> Self {
         let asset = network.native_asset();
-        let to = Destination { network, address: address("0xExchange"), label: label("exchange") };
+        let to = Destination {
+            network,
+            address: address("0xExchange"),
+            label: label("exchange"),
+            calls: Vec::new(),
+        };
         let policy = Policy {
             destinations: vec![to],
             rules: vec![

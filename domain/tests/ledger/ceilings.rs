@@ -87,7 +87,8 @@ fn excess(book: &Book, n: u8, amount: u128, coins: usize) -> MoveRequested {
     let intent = Intent { includes_fee: true, destination: address("rltc1qcold"), ..usual };
     let holding = book.state.wallets[&LTC_WALLET].holding().unwrap();
     let coins = holding.funds.coins().unwrap().free.keys().take(coins).cloned().collect();
-    let internal = Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins };
+    let internal =
+        Move { from: AddressPath::OWN, to: WALLET, rotation: None, utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 

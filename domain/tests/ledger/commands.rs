@@ -105,6 +105,7 @@ pub(crate) fn intent(n: u8, wallet: WalletId, amount: u128) -> Intent {
         includes_fee: false,
         destination: address(to),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: account,

@@ -6,7 +6,7 @@
 
 use crate::{
     book::entry_with_payload,
-    clearances,
+    calls, clearances,
     golden::{golden, histories, write_new},
     rules,
 };
@@ -20,6 +20,7 @@ fn logs_of_this_build() -> String {
     let mut logs = histories();
     logs.push(clearances::cleared_by_officers().history);
     logs.push(rules::allowed_and_refused().history);
+    logs.push(calls::called().history);
     // Sorting by all leaves up to an entry puts it after its predecessors, and keeps shared entries once.
     let mut lines = BTreeMap::new();
     for log in logs {

@@ -112,7 +112,7 @@ fn rule_the_node(book: &mut Book) {
         ] {
             let address = address(to);
             let label = label(name);
-            policy.destinations.push(Destination { network, address, label });
+            policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
         }
         policy.confirmations.extend([(BTC.network(), 3), (LIGHTNING, 1)]);
         let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
@@ -198,7 +198,8 @@ fn invoiced(book: &Book, n: u8, valid_s: u64) -> Intent {
 /// Opens a channel, or closes one if `to` is a channel.
 fn channel(n: u8, to: &str, amount: u128) -> MoveRequested {
     let intent = pays(n, HOUSE, NODE, to, amount);
-    let internal = Move { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new() };
+    let internal =
+        Move { from: AddressPath::OWN, to: NODE, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

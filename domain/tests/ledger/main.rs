@@ -16,6 +16,7 @@ mod backups;
 mod batches;
 mod book;
 mod bookings;
+mod calls;
 mod cancellations;
 mod ceilings;
 mod ceremony;

@@ -96,7 +96,12 @@ pub(crate) fn policy() -> Policy {
         })
     };
     let fee = |asset| Demand::FeeCap(FeeCap { asset, max: Amount::new(10_000) });
-    let to = |network, to, name| Destination { network, address: address(to), label: label(name) };
+    let to = |network, to, name| Destination {
+        network,
+        address: address(to),
+        label: label(name),
+        calls: Vec::new(),
+    };
     Policy {
         version: 1,
         destinations: vec![

@@ -659,8 +659,12 @@ fn only_officers_allow_a_deposit_from_an_unrecorded_payment() {
 /// A log in which transfer 1 pays a deposit address of ours, and is signed.
 pub(crate) fn paid_to_own_address() -> Book {
     let mut book = with_observers(Book::funded());
-    let listed =
-        Destination { network: ETH.network(), address: eth_address(), label: label("client") };
+    let listed = Destination {
+        network: ETH.network(),
+        address: eth_address(),
+        label: label("client"),
+        calls: Vec::new(),
+    };
     enact(&mut book, proposal_id(OTHER_PROPOSAL), |policy| policy.destinations.push(listed));
     let intent = Intent { destination: eth_address(), ..intent(1, ETH_WALLET, 1_000) };
     let proposal = transfer_proposal(1);

@@ -61,7 +61,12 @@ fn statement_about(book: &mut Book, n: u8, intent: Intent) -> String {
 fn list_anybody(policy: &mut Policy, asset: Asset) {
     let network = asset.network();
     let address = address(Address::ANY);
-    policy.destinations.push(Destination { network, address, label: label("clients") });
+    policy.destinations.push(Destination {
+        network,
+        address,
+        label: label("clients"),
+        calls: Vec::new(),
+    });
 }
 
 fn limit(policy: &mut Policy, id: &str, asset: Asset, per: LimitPer) {
@@ -186,7 +191,8 @@ fn a_move_between_our_wallets_has_no_reference() {
     let mut book = Book::funded();
     let intent = order(&book);
     let to = LTC_WALLET;
-    let internal = Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new() };
+    let internal =
+        Move { from: AddressPath::OWN, to, rotation: None, utxos: Vec::new(), allows: None };
     let requested = MoveRequested { intent: intent.clone(), internal };
     book.refused(Command::RequestMove(requested), Rule::Reference);
     let proposal = transfer_proposal(1);

@@ -36,7 +36,8 @@ fn a_quorum_puts_a_policy_in_force() {
     let mut book = Book::funded();
     let network = Network::LITECOIN_REGTEST;
     let to = address("rltc1qnew");
-    let destination = Destination { network, address: to.clone(), label: label("new") };
+    let destination =
+        Destination { network, address: to.clone(), label: label("new"), calls: Vec::new() };
     book.put(propose(&book, PROPOSAL, |policy| policy.destinations.push(destination))).unwrap();
     let request = |book: &Book, n| {
         let mut intent = intent(n, LTC_WALLET, 1_000);

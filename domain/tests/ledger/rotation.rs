@@ -109,6 +109,7 @@ fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
         includes_fee: true,
         destination: if wallet == LTC_WALLET { to_ltc() } else { to_eth() },
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: rotation.fees_from,
@@ -119,6 +120,7 @@ fn sweep(book: &Book, n: u8, wallet: WalletId) -> MoveRequested {
         to: rotation.successor,
         rotation: Some(approved.map_or(rotation_proposal(1), |approved| approved.proposal)),
         utxos: coins,
+        allows: None,
     };
     MoveRequested { intent, internal }
 }

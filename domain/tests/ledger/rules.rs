@@ -48,7 +48,7 @@ fn requested(events: &[Event]) -> Requested {
     }
 }
 
-fn refused_by(events: &[Event], rule: Rule, id: &str) {
+pub(crate) fn refused_by(events: &[Event], rule: Rule, id: &str) {
     let [_, Event::Transfer(TransferEvent::Refused(Refused { rule: refused_by, reason }))] = events
     else {
         panic!("{events:?}")
@@ -57,7 +57,7 @@ fn refused_by(events: &[Event], rule: Rule, id: &str) {
     assert!(reason.starts_with(id), "{reason}");
 }
 
-fn tightened(book: &Book, change: impl FnOnce(&mut Policy)) -> Command {
+pub(crate) fn tightened(book: &Book, change: impl FnOnce(&mut Policy)) -> Command {
     let mut policy = book.state.charter.in_force().unwrap().policy.clone();
     policy.version += 1;
     change(&mut policy);
@@ -280,7 +280,12 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     let network = Network::LITECOIN_REGTEST;
     let to = address("rltc1qnew");
     policy.version += 1;
-    policy.destinations.push(Destination { network, address: to.clone(), label: label("new") });
+    policy.destinations.push(Destination {
+        network,
+        address: to.clone(),
+        label: label("new"),
+        calls: Vec::new(),
+    });
     let proposal = ProposalId(Uuid::from_u128(0x9a));
     let expires_at = book.in_an_hour();
     let subject = Subject::PolicyChange(policy);

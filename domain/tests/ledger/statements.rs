@@ -103,7 +103,7 @@ fn the_statement_for_a_policy_shows_what_would_change() {
     let address = address("rltc1qnew");
     let label = label("new-desk");
     policy.destinations.remove(0);
-    policy.destinations.push(Destination { network, address, label });
+    policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
     policy.rules.retain(|rule| !matches!(rule.demand, Demand::Delay(_)));
     for rule in &mut policy.rules {
         if let Demand::Allowlist(Allowlist { cooling_off_s }) = &mut rule.demand {

@@ -91,12 +91,14 @@ fn requested(transfer: TransferId, asset: Asset, amount: u128, fee_cap: u128) ->
         includes_fee: asset == ETH,
         destination: own(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: tokens::GAS,
         fee_cap: Amount::new(fee_cap),
     };
-    let internal = Move { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new() };
+    let internal =
+        Move { from: CLIENT_AT, to: WALLET, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -354,7 +356,8 @@ fn small_utxos_are_joined_into_one_change_output() {
     let coins: Vec<_> = free(&book).into_keys().collect();
     let intent = intent(1, LTC_WALLET, amount.units());
     let intent = Intent { includes_fee: true, destination: change, ..intent };
-    let internal = Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins };
+    let internal =
+        Move { from: AddressPath::OWN, to: LTC_WALLET, rotation: None, utxos: coins, allows: None };
     let joined = MoveRequested { intent, internal };
     book.refused(Command::RequestMove(joined.clone()), Rule::InternalMove);
     enact(&mut book, ProposalId(Uuid::from_u128(0xe9)), |policy| {

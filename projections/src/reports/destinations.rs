@@ -33,6 +33,12 @@ pub static DESTINATIONS: Report = Report {
             r#"{"litecoin-regtest/ltc":"1000000"}"#,
             "How much of each asset arrived by these payments.",
         ),
+        Column::json(
+            "calls",
+            r#"["deposit(uint256 {amount in usdc}, address {wallet})"]"#,
+            "The functions that the policy in force lets wallets call at the address.",
+        )
+        .optional(),
     ],
     fold,
 };
@@ -72,17 +78,19 @@ fn follow_policy(rows: &Rows<'_>, policy: &Policy, now: Timestamp) -> Result<(),
         let network = destination.network.to_string();
         insert_if_new(rows, &address, &network)?;
         rows.change(&[&address, &network], |row| {
-            if row.get("listed") == false {
+            let calls = json!(Some(&destination.calls).filter(|calls| !calls.is_empty()));
+            if row.get("listed") == false || *row.get("calls") != calls {
                 row.set("added_at", json!(now));
             }
             row.set("listed", true);
             row.set("label", json!(destination.label));
+            row.set("calls", calls);
             Some(())
         })?;
         dropped.remove(&(address, network));
     }
     for (address, network) in dropped {
-        rows.update(&[&address, &network], json!({ "listed": false }))?;
+        rows.update(&[&address, &network], json!({ "listed": false, "calls": null }))?;
     }
     Ok(())
 }

@@ -56,7 +56,7 @@ use crate::Report;
 
 /// Add 1 whenever a report is new, or its stored columns or its fold change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 22;
+pub const FORMAT: i32 = 23;
 
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static REPORTS: &[&Report] = &[

@@ -137,9 +137,25 @@ pub static TRANSFERS: Report = Report {
              client, and its amounts are the sums of its members'.",
         )
         .optional(),
+        Column::object("call", CALL_COLUMNS, "The function of the destination that is called. It may take `amount`.")
+            .optional(),
+        Column::id("allows", "The call whose allowance this transfer grants or revokes.").optional(),
     ],
     fold,
 };
+
+const CALL_COLUMNS: &[Column] = &[
+    Column::text(
+        "function",
+        "mint(address {wallet}, uint256 {new in usdx})",
+        "The function's whole text.",
+    ),
+    Column::json(
+        "values",
+        r#"{"new":"1000000"}"#,
+        "The values that the maker has chosen, by name. Amounts are in base units.",
+    ),
+];
 
 pub static ATTEMPTS: Report = Report {
     name: "attempts",
@@ -241,6 +257,7 @@ fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
             let priced = valuation(rows, intent.asset, intent.amount, happened.time)?;
             let own_columns = json!({
                 "decision": decision, "delay_s": 0, "state": "approved", "approved_at": happened.time,
+                "allows": requested.internal.allows,
             });
             rows.insert(joined(common_columns(happened, intent, priced.as_ref()), own_columns))
         }
@@ -325,13 +342,17 @@ fn common_columns(
     intent: &Intent,
     priced: Option<&Valuation>,
 ) -> Value {
+    let call = intent
+        .call
+        .as_ref()
+        .map(|call| json!({ "function": call.function, "values": call.values }));
     let columns = json!({
         "transaction": intent.transfer, "requested_at": happened.time, "account": intent.account,
         "wallet": intent.wallet, "asset": intent.asset, "network": intent.network,
         "amount": intent.amount, "reference": intent.reference, "ordered": intent.ordered(),
         "includes_fee": intent.includes_fee, "destination": intent.destination,
         "to_contract": intent.to_contract, "fees_from": intent.fees_from,
-        "fee_cap": intent.fee_cap, "changed_at": happened.time,
+        "fee_cap": intent.fee_cap, "changed_at": happened.time, "call": call,
     });
     joined(columns, value_columns(priced))
 }

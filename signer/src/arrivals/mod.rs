@@ -209,9 +209,9 @@ impl Arrivals {
                 self.waits.insert(start, wait);
             }
         }
-        let Some(transfer @ Transfer::Closed(_)) = state.transfers.get(&id) else { return };
+        let Some(Transfer::Closed(_)) = state.transfers.get(&id) else { return };
         self.waits.remove(&WaitStart::Transfer(id));
-        if transfer.came_to_nothing() {
+        if state.frees_limits(id) {
             self.late.free(id);
         }
     }

@@ -83,6 +83,7 @@ fn payment(descriptor: &Descriptor, pays: Option<Destination>) -> UnsignedTx {
         includes_fee: false,
         destination,
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),

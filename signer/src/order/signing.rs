@@ -90,9 +90,11 @@ impl Signer {
             // The server dates the entries, so time locks also count from their arrival here.
             follower.arrivals().require_waited(intent.transfer, delay_s.max(own_delay_s), now)
         };
-        // The policy applies to the members of a batch, and not to the batch itself.
-        let is_batch = authorised.attempts().request.is_batch();
-        require_in_time(authorised.intent(), authorised.delay_s(), skips_limits || is_batch)?;
+        // The policy applies to the members of a batch, and not to the batch itself. Likewise it applies to the call
+        // of an allowance.
+        let request = &authorised.attempts().request;
+        let serves_others = request.is_batch() || request.allows().is_some();
+        require_in_time(authorised.intent(), authorised.delay_s(), skips_limits || serves_others)?;
         for member in authorised.members() {
             require_in_time(member.intent, member.delay_s, skips_limits)
                 .map_err(|refusal| refusal.for_member(member.intent.transfer))?;

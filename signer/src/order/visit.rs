@@ -10,7 +10,7 @@ use std::{
 use strongroom_domain::{
     Bytes, PersonId, Refusal, Rule, State, Timestamp, TransferId,
     charter::Role,
-    check_trusted,
+    check_trusted, granted_call,
     policy::Label,
     protocol::{Order, Reply, Work},
     signer::Visited,
@@ -260,11 +260,34 @@ fn describe_batch(state: &State, batch: &TransferRequest) -> String {
     batch.payouts().iter().map(line).collect()
 }
 
+/// Returns the request that people have approved. For the grant of an allowance, that is its call.
+fn approved_request<'a>(state: &'a State, attempts: &'a Attempts) -> &'a TransferRequest {
+    let call = granted_call(state, &attempts.request)
+        .and_then(|call| state.transfers.get(&call)?.request());
+    call.unwrap_or(&attempts.request)
+}
+
+/// Describes the grant or the revocation of an allowance. `None` for other transfers.
+fn describe_allowance(request: &TransferRequest) -> Option<String> {
+    let intent = &request.intent;
+    Some(format!(
+        "SET ALLOWANCE of the call {}\n\
+         Of wallet:    {}\n\
+         At token:     {}\n\
+         With:         {}\n",
+        request.allows()?,
+        intent.wallet,
+        intent.destination,
+        intent.call.as_ref()?.function
+    ))
+}
+
 /// Describes a payment in the words that its approvers read. Returns what custodians type to let it
 /// be signed: what leaves the wallet.
 fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
-    let request = &attempts.request;
-    let intent = &attempts.request.intent;
+    let request = approved_request(state, attempts);
+    let intent = &request.intent;
+    let allowance = describe_allowance(&attempts.request);
     let tokens = state.tokens();
     let native = intent.network().native_asset();
     let fee = attempts.current.fee;
@@ -275,6 +298,9 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
             // A key can get an offline holder while one of its batches is under way.
             if request.is_batch() {
                 return (describe_batch(state, request), "the quorum of each".to_owned());
+            }
+            if allowance.is_some() {
+                return (String::new(), "nobody: a rule sets it".to_owned());
             }
             let amount = tokens.quantity(intent.amount, intent.asset);
             let about = format!(
@@ -291,7 +317,8 @@ fn describe_payment(state: &State, attempts: &Attempts) -> (String, String) {
         },
     );
     let fee_text = tokens.quantity(fee, native);
-    let text = format!("{about}Fee:          {fee_text}\nApproved by:  {approvers}");
+    let allowance = allowance.unwrap_or_default();
+    let text = format!("{allowance}{about}Fee:          {fee_text}\nApproved by:  {approvers}");
     let only_fee = attempts.returns.map(|returns| match returns {
         ReturnPurpose::Cancellation => "CANCEL",
         ReturnPurpose::Child { .. } => "RAISE THE FEE of",
@@ -311,7 +338,8 @@ fn refuse_approvers(
     attempts: &Attempts,
     custodians: &BTreeSet<PersonId>,
 ) -> Option<Refusal> {
-    let proposal = attempts.request.proposal.and_then(|id| state.proposals.get(&id))?;
+    let request = approved_request(state, attempts);
+    let proposal = request.proposal.and_then(|id| state.proposals.get(&id))?;
     let approvals = &proposal.answers()?.approvals;
     let custodian = custodians.iter().find(|custodian| approvals.contains_key(custodian))?;
     let reason = format!("{custodian} has approved this payment: let two other custodians sign it");

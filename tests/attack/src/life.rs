@@ -90,6 +90,7 @@ impl Heist {
             includes_fee: self.one_in(5),
             destination: self.cast.payees[payee].clone(),
             request: None,
+            call: None,
             to_contract: false,
             fees_from: account,
             fee_cap: Amount::new(fee_cap),

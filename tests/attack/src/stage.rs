@@ -213,6 +213,7 @@ impl Cast {
                 network,
                 address: address.clone(),
                 label: label(&format!("payee-{number}")),
+                calls: Vec::new(),
             });
         }
         policy.confirmations.insert(network, 3);
@@ -265,7 +266,12 @@ impl Cast {
         let network = self.layout.network;
         let anybody: Address = Address::ANY.parse().unwrap();
         for (name, address) in [("anybody", anybody), ("thief", self.payees[3].clone())] {
-            destinations.push(Destination { network, address, label: label(name) });
+            destinations.push(Destination {
+                network,
+                address,
+                label: label(name),
+                calls: Vec::new(),
+            });
         }
         let scope = Scope { destinations: [label("thief")].into(), ..Scope::default() };
         PolicyRule { scope, ..rule("blocked", Demand::Forbid) }

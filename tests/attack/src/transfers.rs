@@ -533,8 +533,13 @@ impl Heist {
         let asset = network.native_asset();
         let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
-        let mut internal =
-            Move { from: AddressPath::OWN, to, rotation: limits.rotation, utxos: Vec::new() };
+        let mut internal = Move {
+            from: AddressPath::OWN,
+            to,
+            rotation: limits.rotation,
+            utxos: Vec::new(),
+            allows: None,
+        };
         let mut amount = Amount::ZERO;
         if let Ok(coins) = funds.coins() {
             let mut free: Vec<_> = coins.free.values().collect();
@@ -562,6 +567,7 @@ impl Heist {
             includes_fee: true,
             destination,
             request: None,
+            call: None,
             to_contract: false,
             fees_from: limits.account,
             fee_cap: limits.cap.min(max_move_cost(amount)),

@@ -38,7 +38,7 @@ mod twins;
 pub use client::{Answer, Client};
 pub use compliance::{ComplianceServer, ORACLE};
 pub use desk::Desk;
-pub use exchange::{EXCHANGE_PROGRAM, Exchange, MAX_ETHER_A_DAY};
+pub use exchange::{EXCHANGE_PROGRAM, Exchange, MAX_ETHER_A_DAY, daily_limit};
 pub use fresh_machine::FreshMachine;
 pub use gate::GateProcess;
 pub use hsm::Hsm;

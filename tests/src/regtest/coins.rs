@@ -1,4 +1,4 @@
-//! Tokens on anvil. `coins/compile.mjs` compiles their contracts from `coins/Coins.sol`.
+//! Tokens and other contracts on anvil. `coins/compile.mjs` compiles them from `coins/Coins.sol`.
 //! The first 4 bytes of a call name the contract's function, such as `a9059cbb` for `transfer`.
 
 #![allow(clippy::indexing_slicing, reason = "a missing member is null")]
@@ -16,8 +16,18 @@ pub const SILENT_COIN: &str = include_str!("coins/SilentCoin.hex");
 pub const APES: &str = include_str!("coins/Apes.hex");
 /// OpenZeppelin's ERC-1155. The first account has 1 000 of item 12.
 pub const SWORDS: &str = include_str!("coins/Swords.hex");
+/// OpenZeppelin's ERC-4626 vault, which is deployed for its asset. Tests can change its [`Mode`].
+pub const VAULT: &str = include_str!("coins/Vault.hex");
+/// A token that logs no transfer when it wraps or unwraps ether, like WETH.
+pub const WRAPPED_ETHER: &str = include_str!("coins/WrappedEther.hex");
+/// A pool that gives four tokens for a plain payment of five ether, like wstETH.
+pub const STAKING_POOL: &str = include_str!("coins/StakingPool.hex");
+/// A router with Uniswap's `exactInputSingle`. It sells its ether as [`WRAPPED_ETHER`], each for 1 000 of a [`COIN`].
+pub const ROUTER: &str = include_str!("coins/Router.hex");
+/// A token with `mint`, `burn` and `blacklist`, which is deployed for its issuer.
+pub const ISSUED_COIN: &str = include_str!("coins/IssuedCoin.hex");
 
-/// What `transfer` of a [`COIN`] does.
+/// The behaviour of `transfer` of a [`COIN`], or of `deposit` of a [`VAULT`].
 #[derive(Clone, Copy, Debug)]
 pub enum Mode {
     /// Moves the tokens.
@@ -28,6 +38,8 @@ pub enum Mode {
     Paused,
     /// Keeps a hundredth of the amount.
     KeepsHundredth,
+    /// Takes half of the amount. Only a vault does this.
+    TakesHalf,
 }
 
 impl Anvil {
@@ -40,7 +52,12 @@ impl Anvil {
         text(&receipt["contractAddress"])
     }
 
-    /// Changes the mode of a [`COIN`] in a block of its own.
+    /// Like [`Self::deploy`], for a contract whose constructor takes an address.
+    pub fn deploy_for(&self, code: &str, address: &str) -> String {
+        self.deploy(&format!("{}{}", code.trim(), word(address)))
+    }
+
+    /// Changes the mode of a [`COIN`] or a [`VAULT`] in a block of its own.
     pub fn behave(&self, coin: &str, mode: Mode) {
         // `behave(uint8)`
         self.call_contract(Some(coin), &format!("1ed22158{:064x}", mode as u8));
@@ -71,6 +88,16 @@ impl Anvil {
     /// In base units.
     pub fn token_balance(&self, coin: &str, owner: &str) -> u128 {
         number(&self.ask_contract(coin, &format!("70a08231{}", word(owner))))
+    }
+
+    /// The base units of the owner's tokens that the spender may take.
+    pub fn allowance(&self, coin: &str, owner: &str, spender: &str) -> u128 {
+        number(&self.ask_contract(coin, &format!("dd62ed3e{}{}", word(owner), word(spender))))
+    }
+
+    /// In wei.
+    pub fn balance(&self, owner: &str) -> u128 {
+        number(&text(&self.must("eth_getBalance", json!([owner, "latest"]))))
     }
 
     /// Sends an item of [`APES`], or so many of one of [`SWORDS`], from the first account by `safeTransferFrom`.

@@ -36,7 +36,9 @@ pub use bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, LITECOIN, Network, star
 pub use btcd::Btcd;
 pub use cardano::Emulator;
 pub use cash::CashNode;
-pub use coins::{APES, COIN, Mode, SILENT_COIN, SWORDS};
+pub use coins::{
+    APES, COIN, ISSUED_COIN, Mode, ROUTER, SILENT_COIN, STAKING_POOL, SWORDS, VAULT, WRAPPED_ETHER,
+};
 pub use core::Core;
 pub use faucet::{CASH_HASH_TYPE, sign_cash};
 pub use json_server::serve_json;

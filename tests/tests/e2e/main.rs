@@ -10,6 +10,8 @@ mod backends;
 #[cfg(test)]
 mod browser;
 #[cfg(test)]
+mod calls;
+#[cfg(test)]
 mod cardano;
 #[cfg(test)]
 mod cash;

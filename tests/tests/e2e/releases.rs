@@ -7,10 +7,12 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
-use strongroom_tests::deployment::{Deployment, Desk, Person};
+use strongroom_tests::deployment::{Deployment, Desk, Person, daily_limit};
 use strongroom_tests::installed::repository_file;
 use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_tests::regtest::VAULT;
 
+use super::calls::finish_call;
 use super::spine::the_audit_agrees;
 
 /// Long enough for the server to see both payments that one entry approves, also on a busy machine.
@@ -50,7 +52,10 @@ fn this_build_pays_with_what_release_1_0_left_behind() {
     strongroom.agrees_with_its_chain(Network::LITECOIN_REGTEST);
     the_audit_agrees(&strongroom);
 
+    let vault = Vault::deploy(&strongroom, token);
+    vault.is_refused_in_edition_1(&strongroom.desk);
     edition_2_brings_lists_and_batches(&mut strongroom);
+    vault.takes_a_deposit(&strongroom);
     strongroom.agrees_with_its_chain(Network::BITCOIN_REGTEST);
     the_audit_agrees(&strongroom);
     strongroom.stop();
@@ -87,6 +92,75 @@ fn edition_2_brings_lists_and_batches(strongroom: &mut Deployment) {
         assert_eq!(text(&first["transaction"], field), text(&second["transaction"], field));
     }
     assert!(strongroom.node_knows(network, &text(&first["transaction"], "txid")));
+}
+
+/// A vault for the token that the release has admitted.
+struct Vault {
+    address: String,
+    token: Asset,
+    token_contract: String,
+}
+
+impl Vault {
+    fn deploy(strongroom: &Deployment, token: Asset) -> Self {
+        let policy = strongroom.desk.initiator().get("/policy").ok()["policy"].take();
+        let token_contract = text(&policy["tokens"][token.to_string()], "id").replace("erc20:", "");
+        let address = strongroom.networks.ethereum.deploy_for(VAULT, &token_contract);
+        strongroom.desk.allow(&[(token.network(), address.clone())]);
+        Self { address, token, token_contract }
+    }
+
+    /// Returns the policy in force, with a function in the vault's entry.
+    fn policy(&self, desk: &Desk) -> Value {
+        let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+        let mut entries = policy["destinations"].as_array_mut().unwrap().iter_mut();
+        let entry =
+            entries.find(|entry| text(entry, "address").eq_ignore_ascii_case(&self.address));
+        entry.unwrap()["calls"] = json!(["deposit(uint256 {amount in usdx}, address {wallet})"]);
+        policy
+    }
+
+    fn is_refused_in_edition_1(&self, desk: &Desk) {
+        let mut policy = self.policy(desk);
+        policy["version"] = json!(policy["version"].as_u64().unwrap() + 1);
+        let proposal = json!({ "subject": { "policy-change": policy } });
+        assert_eq!(desk.initiator().post("/proposals", &proposal).refused(), "edition");
+    }
+
+    /// An old wallet with ECDSA shares calls the vault with an allowance, and the position is credited.
+    fn takes_a_deposit(&self, strongroom: &Deployment) {
+        let desk = &strongroom.desk;
+        let shares: Asset = "ethereum-dev/vault".parse().unwrap();
+        let mut policy = self.policy(desk);
+        let mut shares_token = policy["tokens"][self.token.to_string()].clone();
+        shares_token["id"] = json!(format!("erc20:{}", self.address));
+        policy["tokens"][shares.to_string()] = shares_token;
+        // The old allowlist has `any`, so each new token needs a limit.
+        policy["rules"].as_array_mut().unwrap().push(daily_limit(shares, 1_000_000));
+        desk.enact(policy);
+
+        // Only the owner of the wallet's first address may call.
+        let mut payment = repeat_payment(strongroom, "Hot tokens", self.token, 1_000_000);
+        let addresses =
+            desk.initiator().get(&format!("/addresses?wallet={}", payment.custody.wallet)).ok();
+        payment.custody.account = text(&items(&addresses)[0], "account");
+        payment.custody.address = text(&items(&addresses)[0], "address");
+        payment.custody = desk.in_token(&payment.custody, self.token);
+        payment.destination.clone_from(&self.address);
+        strongroom.deposit_token(&payment.custody, &self.token_contract, payment.amount);
+        let position = desk.in_token(&payment.custody, shares);
+
+        let mut request = desk.request_token(&payment, self.token);
+        request["call"] = json!({ "function": "deposit" });
+        let answer = desk.initiator().post("/transactions", &request).ok();
+        desk.approve(&text(&answer, "proposal"));
+        finish_call(strongroom, &text(&answer, "transaction"), "confirmed");
+        let path = format!("/accounts/{}", position.account);
+        desk.initiator().wait(&path, TIMEOUT, |page| page["account"]["available"] == "1000000");
+        let node = &strongroom.networks.ethereum;
+        assert_eq!(node.token_balance(&self.address, &position.address), payment.amount);
+        assert_eq!(node.allowance(&self.token_contract, &position.address, &self.address), 0);
+    }
 }
 
 /// Sends the request of docs/operate/updates.md, and approves it.

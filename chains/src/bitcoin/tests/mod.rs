@@ -94,6 +94,7 @@ pub(crate) fn intent(network: Network, destination: Address, amount: u128, cap: 
         includes_fee: false,
         destination,
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: "01890a5d-ac96-774b-bcce-b302099a8058".parse().unwrap(),

@@ -87,7 +87,12 @@ impl Institution {
         let signers = self.signers.iter().map(|(id, key)| founding::signer(*id, key)).collect();
         let address = ALLOWED.parse().unwrap();
         let mut policy = Policy {
-            destinations: vec![Destination { network: NETWORK, address, label: label("exchange") }],
+            destinations: vec![Destination {
+                network: NETWORK,
+                address,
+                label: label("exchange"),
+                calls: Vec::new(),
+            }],
             confirmations: [(NETWORK, 1)].into(),
             ..founding::policy([(NETWORK.native_asset(), FEE_CAP)])
         };
@@ -193,6 +198,7 @@ impl Institution {
             includes_fee: false,
             destination: ALLOWED.parse().unwrap(),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: self.account,

@@ -7,6 +7,7 @@ use serde::Deserialize;
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, ClientId, Intent, Network, PersonId, Timestamp, TransferId,
     WalletId,
+    call::{Call, Function},
     clearance::Check,
     policy::{
         AllowlistDates, CENTS, Case, Facts, Groups, Label, Policy, PolicyDecision, Quorums,
@@ -41,6 +42,8 @@ struct Example {
     fee_cap: Option<String>,
     /// A label in the policy, or an address.
     to: String,
+    /// The whole text of the function that is called. No rule depends on its values.
+    call: Option<Function>,
     /// Default: the asset's.
     network: Option<Network>,
     wallet: Option<WalletId>,
@@ -256,6 +259,10 @@ impl Example {
             includes_fee: false,
             destination,
             request: None,
+            call: self
+                .call
+                .clone()
+                .map(|function| Box::new(Call { function, values: BTreeMap::new() })),
             to_contract: false,
             reference: None,
             fees_from: AccountId(Uuid::nil()),

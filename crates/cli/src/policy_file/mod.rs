@@ -12,8 +12,10 @@ use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
+use strongroom_api::application::canonicalise;
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
+    call::Function,
     policy::{
         ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
         PriceSource, RuleText, ScreeningOutcome, Span, TravelRules, Upkeep, Visits, format_amount,
@@ -183,6 +185,8 @@ struct DestinationText {
     label: Label,
     network: Network,
     address: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    calls: Vec<Function>,
 }
 
 /// Says which part of the file an error is about.
@@ -199,10 +203,10 @@ fn require_schema(schema: u32) -> Result<()> {
 pub(crate) fn read(text: &str, version: u32) -> Result<Policy> {
     let file: PolicyText = within("the policy file", toml::from_str(text))?;
     require_schema(file.schema)?;
-    let destination = |DestinationText { label, network, address }| {
+    let destination = |DestinationText { label, network, address, calls }| {
         let address = strongroom_chains::parse_listed_address(network, &address);
         let address = within(format!("the destination {label}"), address)?;
-        Ok(Destination { network, address, label })
+        Ok(Destination { network, address, label, calls })
     };
     let cancellation_fee = |(network, text): (Network, String)| {
         let most = parse_amount(&text, network.decimals());
@@ -240,6 +244,7 @@ pub(crate) fn read(text: &str, version: u32) -> Result<Policy> {
     let rules = file.rules.into_iter().map(|text| text.read(&policy));
     policy.rules = rules.collect::<Result<_, _>>()?;
     policy.check()?;
+    canonicalise(&mut policy)?;
     Ok(policy)
 }
 
@@ -266,6 +271,7 @@ pub(crate) fn write(policy: &Policy) -> Result<String> {
         label: destination.label.clone(),
         network: destination.network,
         address: destination.address.to_string(),
+        calls: destination.calls.clone(),
     };
     let cancellation_fee =
         |(network, most): (&Network, &Amount)| (*network, format_amount(*most, network.decimals()));

@@ -6,7 +6,7 @@ use strongroom_domain::policy::{
     Day, Demand, Hours, Kind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
 };
 
-use super::{Examples, read, write};
+use super::{Examples, WELL_KNOWN, read, write};
 
 /// A policy with rules of 14 kinds. [`PAGE`] has the others, too.
 const FULL: &str = include_str!("tests/full.toml");
@@ -84,6 +84,45 @@ fn the_allowlist_can_have_everybody_under_a_limit() {
     assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_ok());
     let limit_elsewhere = policy.replace("networks = [\"lightning\"]", "networks = [\"bitcoin\"]");
     assert!(read(&limit_elsewhere, 1).is_err());
+}
+
+fn with_contracts() -> String {
+    format!("schema = 1\nproposals-stay-open = \"24h\"\n{WELL_KNOWN}")
+}
+
+#[test]
+fn well_known_contracts_are_written_and_read_back() {
+    let policy = read(&with_contracts(), 1).unwrap();
+    assert_eq!(policy.contracts().count(), 3);
+    assert_eq!(read(&write(&policy).unwrap(), 1).unwrap(), policy);
+}
+
+#[test]
+fn a_files_functions_are_checked_as_the_api_does() {
+    for (right, wrong, label) in [
+        ("deposit()", "many_msg_babbage(bytes1 0x00)", "WETH"),
+        ("address 0xA0b8", "address 0xA0b9", "Uniswap"),
+    ] {
+        let error = read(&with_contracts().replace(right, wrong), 1).unwrap_err();
+        assert!(error.to_string().contains(label), "{error}");
+    }
+}
+
+#[test]
+fn an_example_can_call_a_function() {
+    let policy = read(&with_contracts(), 1).unwrap();
+    for (call, verdict) in [
+        ("call = 'deposit()'", "is on the allowlist"),
+        ("call = 'pause()'", "lacks this function"),
+        ("", "no plain payments"),
+    ] {
+        let text = format!(
+            "schema = 1\n[[example]]\nname = 'wrap'\nasset = 'ethereum/eth'\namount = '1'\n\
+             to = 'WETH'\nexpect = 'allowed'\n{call}"
+        );
+        let results = Examples::read(&text).unwrap().run(&policy).unwrap();
+        assert!(results[0].verdicts.concat().contains(verdict), "{results:?}");
+    }
 }
 
 /// A policy file with only a rule for observers.

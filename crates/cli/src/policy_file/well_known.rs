@@ -1,4 +1,4 @@
-//! Well-known tokens, to copy into a policy and to compare it with. Nothing trusts them: a quorum admits a token.
+//! Well-known tokens and contracts, to copy into a policy and to compare it with. Only a quorum can admit them.
 
 use std::collections::BTreeMap;
 
@@ -15,7 +15,6 @@ use super::{TokenText, token};
 pub(crate) const WELL_KNOWN: &str = include_str!("well_known.toml");
 
 #[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
 struct File {
     tokens: BTreeMap<Asset, TokenText>,
 }

@@ -88,6 +88,7 @@ impl WalletLog {
             includes_fee: false,
             destination: "rltc1qpayee".parse().unwrap(),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: ACCOUNT,

@@ -30,6 +30,7 @@ pub(super) struct Transaction {
     pub(super) to: Option<String>,
     /// It has up to 256 bits, even if the sender doesn't have that much.
     value: String,
+    pub(super) input: Option<String>,
 }
 
 impl Transaction {

@@ -1,9 +1,10 @@
 //! Client of an Ethereum node's JSON-RPC (EIP-1474). Doesn't need the node's accounts.
 //!
-//! Recognises native coins that a transaction pays directly, and tokens that contracts log. Doesn't
-//! recognise native coins that a contract pays.
+//! Recognises native coins that a transaction pays directly, and tokens that contracts log. Recognises
+//! native coins that a contract pays only in the block of a call of ours.
 
 mod block;
+mod call;
 mod fees;
 mod payment;
 mod quantity;
@@ -26,7 +27,7 @@ use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
-use strongroom_domain::{Address, Amount, Spends, Token, Tokens, deposit::BlockRef};
+use strongroom_domain::{Address, Amount, Intent, Spends, Sums, Token, Tokens, deposit::BlockRef};
 
 const BY_NUMBER: &str = "eth_getBlockByNumber";
 const RECEIPT: &str = "eth_getTransactionReceipt";
@@ -77,7 +78,7 @@ impl EthereumNode {
             #[serde(rename = "blockHash")]
             block: Option<Hash>,
             #[serde(flatten)]
-            call: token::Call,
+            call: token::TokenCall,
         }
         const METHOD: &str = "eth_getTransactionByHash";
         let transaction: Option<Response> =
@@ -95,15 +96,14 @@ impl EthereumNode {
         let malformed = |reason: String| self.rpc.malformed(RECEIPT, &format!("{id}: {reason}"));
         let succeeded = receipt.succeeded(id).map_err(malformed)?
             && call.has_moved(self.chain.network, &receipt.outcome.logs).map_err(malformed)?;
-        let fee = receipt.fee().ok_or_else(|| malformed("a fee above 128 bits".to_owned()))?;
-        let cost = fee.saturating_add(fees::operator_fee(self, receipt.gas_used.0).await?);
+        let cost = self.cost(&receipt).await?;
         let at = receipt.at();
         let tip = self.tip().await?.height;
         if tip < at.height || self.block_hash(at.height).await?.as_ref() != Some(&at.hash) {
             let reason = format!("its chain changed during a search for {id}");
             return Err(self.rpc.unavailable(reason));
         }
-        Ok(TransactionStatus::in_block(at, tip, succeeded, Some(Amount::new(cost))))
+        Ok(TransactionStatus::in_block(at, tip, succeeded, Some(cost)))
     }
 
     /// See [`ChainNode::submit`].
@@ -138,24 +138,14 @@ impl EthereumNode {
         tokens: &Tokens,
         is_ours: IsOurs<'_>,
     ) -> Result<Option<port::Block>, NodeError> {
-        let request = json!([quantity::hex(height), true]);
-        let block: Option<Block> = self.rpc.ask(BY_NUMBER, request).await?;
-        let Some(Block { number: Quantity(number), hash: Hash(hash), parent_hash, transactions }) =
-            block
-        else {
-            return Ok(None);
-        };
-        if number != height {
-            let reason = format!("asked for the block at height {height}, but it has {number}");
-            return Err(self.rpc.malformed(BY_NUMBER, &reason));
-        }
+        let Some(block) = self.full_block(height).await? else { return Ok(None) };
         let network = self.chain.network;
         // Any transaction can contain a payment of a token.
-        let has_tokens = tokens.on(network).next().is_some() && !transactions.is_empty();
+        let has_tokens = tokens.on(network).next().is_some() && !block.transactions.is_empty();
         let mut outcomes = if has_tokens { self.outcomes(height).await? } else { BTreeMap::new() };
         let mut payments = PaymentCollector::new(network, tokens, is_ours);
         let malformed = |reason: String| self.rpc.malformed(BY_NUMBER, &reason);
-        for transaction in transactions {
+        for transaction in &block.transactions {
             let wei = transaction.value().map_err(malformed)?;
             let to = transaction.to.as_ref().map(|to| address(network, to)).transpose();
             let payee = to.map_err(malformed)?.filter(|to| wei > 0 && (payments.is_ours)(to));
@@ -163,22 +153,54 @@ impl EthereumNode {
             if wei == u128::MAX || (!has_tokens && payee.is_none()) {
                 continue;
             }
-            let Hash(id) = transaction.hash;
-            let outcome = match outcomes.remove(&id) {
-                Some(outcome) => Some(outcome),
-                None => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
+            let Hash(id) = &transaction.hash;
+            let Some(outcome) = self.outcome(id, &block, &mut outcomes).await? else {
+                return Ok(None);
             };
-            let outcome = outcome.filter(|outcome: &Outcome| outcome.is_of(&id, &hash));
-            let Some(outcome) = outcome else { return Ok(None) };
-            token::add_tokens(&mut payments, &id, &outcome.logs);
+            token::add_tokens(&mut payments, id, &outcome.logs);
             if let Some(to) = payee.filter(|_| outcome.succeeded()) {
                 let from = address(network, &transaction.from).map_err(malformed)?;
                 let paid = Payment { asset: network.native_asset(), to, amount: Amount::new(wei) };
-                payments.add(paid, id, Some([from].into()));
+                payments.add(paid, id.clone(), Some([from].into()));
             }
         }
-        let previous = (height > 0).then_some(parent_hash.0);
-        Ok(Some(payments.into_block(BlockRef { height, hash }, previous)))
+        self.add_unlogged(&block, &mut payments).await?;
+        let previous = (height > 0).then_some(block.parent_hash.0);
+        Ok(Some(payments.into_block(BlockRef { height, hash: block.hash.0 }, previous)))
+    }
+
+    /// The block at this height of the best chain, with its transactions.
+    async fn full_block(&self, height: u64) -> Result<Option<Block>, NodeError> {
+        let block: Option<Block> =
+            self.rpc.ask(BY_NUMBER, json!([quantity::hex(height), true])).await?;
+        if let Some(Block { number: Quantity(number), .. }) = block
+            && number != height
+        {
+            let reason = format!("asked for the block at height {height}, but it has {number}");
+            return Err(self.rpc.malformed(BY_NUMBER, &reason));
+        }
+        Ok(block)
+    }
+
+    /// Takes a transaction's result out of `outcomes`, or asks for it. `None` if the node has none in this block.
+    async fn outcome(
+        &self,
+        id: &str,
+        block: &Block,
+        outcomes: &mut BTreeMap<String, Outcome>,
+    ) -> Result<Option<Outcome>, NodeError> {
+        let outcome = match outcomes.remove(id) {
+            Some(outcome) => Some(outcome),
+            None => self.rpc.ask(RECEIPT, json!([format!("0x{id}")])).await?,
+        };
+        Ok(outcome.filter(|outcome| outcome.is_of(id, &block.hash.0)))
+    }
+
+    /// The wei that a transaction of ours cost beside its value.
+    async fn cost(&self, receipt: &Receipt) -> Result<Amount, NodeError> {
+        let too_high = || format!("{}: a fee above 128 bits", receipt.outcome.id());
+        let fee = receipt.fee().ok_or_else(|| self.rpc.malformed(RECEIPT, &too_high()))?;
+        Ok(Amount::new(fee.saturating_add(fees::operator_fee(self, receipt.gas_used.0).await?)))
     }
 
     /// The results of a block's transactions, by their ids. A search for what contracts logged would be shorter, but
@@ -271,6 +293,25 @@ impl ChainNode for EthereumNode {
         tokens: &'a Tokens,
     ) -> Answer<'a, Estimate> {
         Box::pin(self.try_payment(from, payment, tokens))
+    }
+
+    fn estimate_call<'a>(
+        &'a self,
+        caller: &'a Address,
+        intent: &'a Intent,
+        tokens: &'a Tokens,
+    ) -> Answer<'a, Estimate> {
+        Box::pin(self.try_function(caller, intent, tokens))
+    }
+
+    fn tokens_taken<'a>(
+        &'a self,
+        caller: &'a Address,
+        id: &'a str,
+        block: &'a BlockRef,
+        tokens: &'a Tokens,
+    ) -> Answer<'a, Option<Sums>> {
+        Box::pin(self.taken_by_call(caller, id, block, tokens))
     }
 
     fn submit<'a>(&'a self, signed: &'a SignedTx, _since: u64) -> Answer<'a, Submission> {

@@ -6,8 +6,11 @@ use super::{
 };
 use crate::NodeError;
 use serde_json::{Value, json};
-use strongroom_chains::{Estimate, Payment, ethereum::transfer};
-use strongroom_domain::{Address, Tokens};
+use strongroom_chains::{
+    Estimate, Payment,
+    ethereum::{transfer, write_call},
+};
+use strongroom_domain::{Address, Intent, Tokens};
 
 /// geth's code for a reverted call. reth, erigon and anvil use it too.
 const REVERTED: i64 = 3;
@@ -40,6 +43,24 @@ impl EthereumNode {
             return Ok(Estimate::Fails { reason: reason.to_owned() });
         }
         Ok(tried)
+    }
+
+    pub(super) async fn try_function(
+        &self,
+        caller: &Address,
+        intent: &Intent,
+        tokens: &Tokens,
+    ) -> Result<Estimate, NodeError> {
+        let call = match write_call(intent, caller, tokens) {
+            Ok(call) => call,
+            Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
+        };
+        let wei = quantity::hex(call.wei);
+        let data = format!("0x{}", hex::encode(call.data));
+        self.try_call(
+            &json!({ "from": caller, "to": intent.destination, "value": wei, "data": data }),
+        )
+        .await
     }
 
     /// Some token contracts return `false` instead of reverting. Others return nothing on success.

@@ -45,17 +45,17 @@ const MAX_UNITS: Amount = Amount::new(1 << 96);
 /// An event that a contract logged.
 #[derive(Deserialize)]
 pub(super) struct Log {
-    address: Address,
+    pub(super) address: Address,
     topics: Vec<Hash>,
     data: String,
 }
 
 /// Tokens that moved, as a contract logged it.
-struct Movement {
-    moved: MovedToken,
-    from: Address,
-    to: Address,
-    amount: Amount,
+pub(super) struct Movement {
+    pub(super) moved: MovedToken,
+    pub(super) from: Address,
+    pub(super) to: Address,
+    pub(super) amount: Amount,
 }
 
 /// Reads an amount. One above 2^128 counts as 0, because no token of the policy has so much.
@@ -78,7 +78,7 @@ fn list(words: &[[u8; 32]], at: usize) -> Option<&[[u8; 32]]> {
 impl Log {
     /// The tokens that moved. Empty for other events, and for those that no standard allows: a contract that logs
     /// nonsense must not hold up payments of other tokens.
-    fn movements(&self, network: Network) -> Vec<Movement> {
+    pub(super) fn movements(&self, network: Network) -> Vec<Movement> {
         self.read(network).unwrap_or_default()
     }
 
@@ -123,13 +123,13 @@ impl Log {
 
 /// A transaction's sender, the contract that it calls, and the call's data.
 #[derive(Deserialize)]
-pub(super) struct Call {
+pub(super) struct TokenCall {
     from: Address,
     to: Option<Address>,
     input: String,
 }
 
-impl Call {
+impl TokenCall {
     /// Whether the tokens moved that the transaction asked its contract to move. True for payments of coins, which
     /// either move or revert.
     pub(super) fn has_moved(&self, network: Network, logs: &[Log]) -> Result<bool, String> {
@@ -262,7 +262,7 @@ mod tests {
         format!("{number:040x}")
     }
 
-    fn call(input: &str) -> Call {
+    fn call(input: &str) -> TokenCall {
         let from = format!("0x{}", address(SENDER));
         serde_json::from_value(json!({ "from": from, "to": CONTRACT, "input": input })).unwrap()
     }
@@ -283,7 +283,7 @@ mod tests {
         })
     }
 
-    fn has_moved(call: &Call, logs: &[Value]) -> Result<bool, String> {
+    fn has_moved(call: &TokenCall, logs: &[Value]) -> Result<bool, String> {
         let logs: Vec<Log> = serde_json::from_value(json!(logs)).unwrap();
         call.has_moved(Network::POLYGON, &logs)
     }

@@ -31,25 +31,34 @@ function isVisible(element) {
 function shortened(name, value) {
   if (name === "UNUSUAL") return value.replace(/ only since (\S{10})T(\d\d:\d\d)\S*$/, " only since $1 $2 UTC");
   if (name === "Of client") return value.replace(/^.*?, known as /, "");
-  if (name !== "PAY" && name !== "Fee at most") return value;
+  const isAmount = name === "PAY" || name === "Fee at most" || (name.startsWith("{") && value.includes(" ("));
+  if (!isAmount) return value;
   const [padded, ...unit] = value.split(" (")[0].split(" ");
   const [whole, decimals = ""] = padded.split(".");
   const fraction = decimals.replace(/0+$/, "");
   return `${whole.replace(/\B(?=(\d{3})+$)/g, ",")}${fraction && "."}${fraction} ${unit.join(" ")}`;
 }
 
+/// The name and the value in a line of a payment. A call's values are indented, and their names can be longer than the column.
+function readLine(line) {
+  const [, name, value] = /^  (\w+): +(.*)$/.exec(line) ?? [];
+  if (name) return { name: `{${name}}`, value };
+  return { name: line.slice(0, VALUE_COLUMN).trim().replace(/:$/, ""), value: line.slice(VALUE_COLUMN).trimStart() };
+}
+
 /// A payment's text may be folded. So the text says which facts the page must have, and the page has no say in it.
 function checkPayment(lines, facts) {
   const values = new Map();
   for (let number = FIRST_LINE; lines[number]; number++) {
-    const name = lines[number].slice(0, VALUE_COLUMN).trim().replace(/:$/, "");
+    const { name, value } = readLine(lines[number]);
     if (FOLDED.includes(name)) continue;
-    values.set(String(number), shortened(name, lines[number].slice(VALUE_COLUMN).trimStart()));
+    values.set(String(number), shortened(name, value));
     const [fact, ...copies] = facts.filter(({ dataset }) => dataset.line === String(number));
     if (!fact || !isVisible(fact)) refuse(`the page doesn’t show the line “${name}” of the text`);
     if (copies.length) refuse(`the page shows the line “${name}” of the text twice`);
     // A true value below a false title would mislead too, such as the fee in the place of the amount.
-    const title = fact.closest("dd")?.previousElementSibling?.textContent;
+    const heading = fact.closest("dd")?.previousElementSibling;
+    const title = heading && isVisible(heading) && heading.textContent;
     const isInPlace = name === "PAY" ? fact.matches(".amount") : name === "UNUSUAL" ? fact.closest(".notice.held") : title === (name === "Known as" ? "To" : name);
     if (!isInPlace) refuse(DIFFERS);
   }

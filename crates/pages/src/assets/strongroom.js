@@ -511,6 +511,9 @@ for (const form of $$("form[data-live]")) {
     for (const part of form.querySelectorAll("[data-follows]")) {
       const freshPart = page.getElementById(part.id);
       if (part.isEqualNode(freshPart)) continue;
+      // A part with fields names what they depend on, and stays until that changes.
+      if (part.dataset.follows && part.dataset.follows === freshPart.dataset.follows) continue;
+      part.dataset.follows = freshPart.dataset.follows;
       const chosen = freshPart.value;
       part.replaceChildren(...freshPart.childNodes);
       if (part.matches("select")) part.value = chosen;

@@ -46,7 +46,31 @@ impl Policy {
             })?;
         }
         self.check_bookings()?;
+        self.check_functions()?;
         self.check_anybody()
+    }
+
+    fn check_functions(&self) -> Result<(), Refusal> {
+        for Destination { network, address, label, calls } in self.contracts() {
+            if !network.has_calls() || address.is_any() {
+                return invalid(format!(
+                    "{label}: only a single contract on an EVM network can have calls"
+                ));
+            }
+            if calls.iter().collect::<BTreeSet<_>>().len() != calls.len() {
+                return invalid(format!("{label} has the same function twice"));
+            }
+            // In a collection, `approve` with 0 would give away the item with that number.
+            let is_fungible = self.tokens.credits_all(*network, address);
+            for function in
+                calls.iter().filter(|function| !(is_fungible && function.is_revocation()))
+            {
+                if let Err(reason) = function.check_admissible(*network, &self.tokens) {
+                    return invalid(format!("{label} can't have `{function}`: {reason}"));
+                }
+            }
+        }
+        Ok(())
     }
 
     fn check_bookings(&self) -> Result<(), Refusal> {

@@ -54,6 +54,7 @@ fn a_policy_that_no_entry_of_the_log_can_have_is_refused() {
             network: LTC.network(),
             address: address(&format!("rltc1q{n:038}")),
             label: label(&format!("payee-{n}")),
+            calls: Vec::new(),
         }));
         policy.check().map_err(|refusal| refusal.reason)
     };
@@ -141,7 +142,7 @@ fn everybody_can_be_paid_only_within_a_limit_over_time() {
             let mut policy = sound();
             let address = address("any");
             let label = label("anybody");
-            policy.destinations.push(Destination { network, address, label });
+            policy.destinations.push(Destination { network, address, label, calls: Vec::new() });
             let scope = Scope { networks: [limited].into(), ..Scope::default() };
             policy.rules.push(scoped("x", scope, Velocity { window_s, per, max }));
             policy.check().is_ok()

@@ -30,6 +30,35 @@ impl Evaluation<'_> {
             .map(|_| "it is the account's own address in the successor of the wallet".to_owned())
     }
 
+    fn allowlist_answer(&self) -> RuleAnswer {
+        let intent = self.case.intent;
+        let functions = self.policy.functions(intent.network, &intent.destination);
+        match &intent.call {
+            Some(call) if !functions.contains(&call.function) => {
+                return RuleAnswer::refuse(
+                    "the allowlist lacks this function: a quorum must add it first",
+                );
+            }
+            None if !functions.is_empty() => {
+                return RuleAnswer::refuse(
+                    "this contract gets no plain payments: call one of its functions",
+                );
+            }
+            Some(_) | None => {}
+        }
+        match self.label {
+            Some(label) => {
+                RuleAnswer::pass("the destination is on the allowlist").with_input("label", label)
+            }
+            None => match self.own_address() {
+                Some(description) => RuleAnswer::pass(description),
+                None => RuleAnswer::refuse(
+                    "the destination is not on the allowlist: a quorum must add it first",
+                ),
+            },
+        }
+    }
+
     /// Adds the verdicts of the built-in rules to those of the policy's own. A payment for which nobody is asked, or
     /// whose fee has no limit, is refused. So rules for some classes of clients don't count there: one officer, or a
     /// stolen server, can lower a client's class.
@@ -48,17 +77,6 @@ impl Evaluation<'_> {
             RuleAnswer::pass("a rule permits it")
         } else {
             RuleAnswer::refuse("no rule permits it: one must say that this may be paid at all")
-        };
-        let allowlist = match self.label {
-            Some(label) => {
-                RuleAnswer::pass("the destination is on the allowlist").with_input("label", label)
-            }
-            None => match self.own_address() {
-                Some(description) => RuleAnswer::pass(description),
-                None => RuleAnswer::refuse(
-                    "the destination is not on the allowlist: a quorum must add it first",
-                ),
-            },
         };
         let limits_all_fees = |verdict: &RuleVerdict| {
             let is_rule = |rule: &&PolicyRule| rule.id == verdict.rule;
@@ -89,7 +107,7 @@ impl Evaluation<'_> {
         };
         let answers = [
             (Kind::Permit, permit),
-            (Kind::Allowlist, allowlist),
+            (Kind::Allowlist, self.allowlist_answer()),
             (Kind::FeeCap, fee_cap),
             (Kind::Approvals, approvals),
             (Kind::MakerNotChecker, maker_not_checker),

@@ -132,7 +132,12 @@ mod tests {
         let mut open = policy([rule("x-cool", Allowlist { cooling_off_s: DAY })]);
         let network = LTC.network();
         let label = label("anybody");
-        open.destinations.push(Destination { network, address: address("any"), label });
+        open.destinations.push(Destination {
+            network,
+            address: address("any"),
+            label,
+            calls: Vec::new(),
+        });
         world.intent.destination = address("rltc1qstranger");
         world.add_to_allowlist(network, "any", at(0));
         world.is_refused(&open, "x-cool");

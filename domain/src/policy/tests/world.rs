@@ -68,6 +68,7 @@ pub(in crate::policy) fn policy(more: impl IntoIterator<Item = PolicyRule>) -> P
         network,
         address: address(text),
         label: label(name),
+        calls: Vec::new(),
     };
     let rules = [
         rule("a-permit", Demand::Permit),
@@ -152,6 +153,7 @@ impl World {
                 includes_fee: false,
                 destination: address("rltc1qexchange"),
                 request: None,
+                call: None,
                 to_contract: false,
                 reference: None,
                 fees_from: AccountId(id(2)),

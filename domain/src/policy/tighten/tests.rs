@@ -155,7 +155,7 @@ fn only_a_quorum_allows_bookings() {
 
 fn anybody_else() -> Destination {
     let address = address(Address::ANY);
-    Destination { network: LTC.network(), address, label: label("anybody") }
+    Destination { network: LTC.network(), address, label: label("anybody"), calls: Vec::new() }
 }
 
 /// Otherwise an officer who removes a forbidden address would let everybody pay it.

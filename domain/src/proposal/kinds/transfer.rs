@@ -62,7 +62,7 @@ impl Question for ProposedTransfer {
 }
 
 fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -> String {
-    let contract = match (intent.to_contract, intent.asset.is_native()) {
+    let contract = match (intent.to_contract && intent.call.is_none(), intent.asset.is_native()) {
         (false, _) => "",
         (true, true) => {
             "Contract:     yes, says the server's node, so its code runs when it is paid\n"
@@ -77,6 +77,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
     });
     let (token, fees_from) = token_and_fee_payer(state, names, intent);
     let client = labelled_client(state, names, intent);
+    let call = call_lines(state, intent);
     let order = intent.reference.as_ref().zip(intent.ordered());
     let order = order.map_or_else(String::new, |(reference, day)| order_lines(reference, day));
     format!(
@@ -85,6 +86,7 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
          {}\
          To:           {}\n\
          {invoice}\
+         {call}\
          {contract}\
          Known as:     {known_as}\n\
          On:           {}\n\
@@ -104,6 +106,17 @@ fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -
         names.id(Labelled::Account(intent.account)),
         intent.transfer,
     )
+}
+
+/// Returns the function, and each value that the maker has chosen. These are indented, so none can pass for another line.
+fn call_lines(state: &State, intent: &Intent) -> String {
+    let Some(call) = &intent.call else { return String::new() };
+    let mut text = format!("Calls:        {}\n", call.function);
+    for (name, value) in call.readable_values(intent.network, &state.tokens()) {
+        // Writing to a String doesn't fail.
+        let _ = writeln!(text, "  {:<11} {value}", format!("{name}:"));
+    }
+    text
 }
 
 /// The maker has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
@@ -186,8 +199,9 @@ pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId)
     } else {
         intent.destination.to_string()
     };
+    let call = call_lines(state, intent);
     format!(
-        "Payment of:   {}\n{token}To:           {to}\nOn:           {}\n{fees_from}From wallet:  {}\n\
+        "Payment of:   {}\n{token}To:           {to}\n{call}On:           {}\n{fees_from}From wallet:  {}\n\
          Transfer:     {id}\n",
         quantity(state, intent.amount, intent.asset),
         intent.network(),

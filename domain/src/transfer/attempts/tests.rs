@@ -77,6 +77,7 @@ fn attempted() -> Vec<TransferEvent> {
         includes_fee: false,
         destination: "rltc1qexchange".parse().expect("an address"),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: crate::AccountId(Uuid::from_u128(4)),

@@ -58,6 +58,7 @@ impl World {
             network: side.network,
             address: self.facts(side).destination.clone(),
             label: shared::label(name),
+            calls: Vec::new(),
         };
         Policy {
             version,

@@ -357,6 +357,7 @@ impl World {
             includes_fee: false,
             destination: self.facts(side).destination.clone(),
             request: None,
+            call: None,
             to_contract: false,
             reference: (n == ORDER).then(|| shared::label(REFERENCE)),
             fees_from: side.account(),

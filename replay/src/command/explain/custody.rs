@@ -236,6 +236,11 @@ impl CustodyStory {
                 if self.concerns(Stream::Wallet(intent.wallet)) =>
             {
                 self.moves.insert(id);
+                if let Some(call) = internal.allows {
+                    return Some(format!(
+                        "The server sets the allowance of call {call}. For its history run: explain {id}."
+                    ));
+                }
                 Some(format!(
                     "The server moves {} from wallet {} to wallet {}. For its history run: explain {id}.",
                     narrator.quantity(intent.amount, intent.asset),

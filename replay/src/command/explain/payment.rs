@@ -126,12 +126,10 @@ impl PaymentNarrator<'_> {
         let amount = self.narrator.quantity(intent.amount, intent.asset);
         let account = self.narrator.label_and_id(Labelled::Account(intent.account));
         let wallet = self.narrator.label_and_id(Labelled::Wallet(intent.wallet));
+        let action =
+            if intent.call.is_some() { "call".to_owned() } else { format!("pay {amount} to") };
         let mut lines = vec![
-            format!(
-                "{maker} asked to pay {amount} to {} on {}.",
-                intent.destination,
-                intent.network()
-            ),
+            format!("{maker} asked to {action} {} on {}.", intent.destination, intent.network()),
             format!("Account {account}, wallet {wallet}."),
             format!(
                 "Account {} pays the fee, at most {}.",
@@ -139,6 +137,11 @@ impl PaymentNarrator<'_> {
                 self.fee(intent.fee_cap)
             ),
         ];
+        if let Some(call) = &intent.call {
+            lines.push(format!("The function is {}, and may take {amount}.", call.function));
+            let values = call.readable_values(intent.network, &self.narrator.charter.policy.tokens);
+            lines.extend(values.iter().map(|(name, value)| format!("- {name}: {value}")));
+        }
         if let Some((reference, day)) = intent.reference.as_ref().zip(intent.ordered()) {
             lines.push(format!("It was ordered on {day}, with the reference \"{reference}\"."));
         }
@@ -188,10 +191,12 @@ impl PaymentNarrator<'_> {
     fn internal_move(&self, internal: &Move) -> String {
         let mut lines = self.intent("The server");
         let to = self.narrator.label_and_id(Labelled::Wallet(internal.to));
-        lines.push(format!(
-            "Address {} of the wallet pays an address of wallet {to}.",
-            internal.from
-        ));
+        lines.push(match internal.allows {
+            Some(call) => format!("It sets the allowance of a call. For that run: explain {call}."),
+            None => {
+                format!("Address {} of the wallet pays an address of wallet {to}.", internal.from)
+            }
+        });
         lines.push(match internal.rotation {
             Some(proposal) => format!(
                 "The wallet was given up. Proposal {proposal} approved all moves out of it."

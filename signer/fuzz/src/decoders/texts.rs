@@ -1,10 +1,10 @@
-//! Parses descriptors, key expressions, addresses and pins, and checks that writing them loses nothing.
+//! Parses descriptors, key expressions, addresses, pins and functions, and checks that writing them loses nothing.
 
 use strongroom_chains::{
     bitcoin::multisig::{Descriptor, KeyExpression},
     parse_address,
 };
-use strongroom_domain::{Network, SignerId, charter::LogPin};
+use strongroom_domain::{Network, SignerId, call::Function, charter::LogPin};
 use strongroom_signer::offline::SpendProofStatement;
 
 pub(super) fn read(bytes: &[u8]) -> bool {
@@ -27,6 +27,10 @@ pub(super) fn read(bytes: &[u8]) -> bool {
     }
     if let Ok(read) = text.parse::<SpendProofStatement>() {
         assert_eq!(read.statement.trim_end(), text.trim_end());
+        taken = true;
+    }
+    if let Ok(function) = text.parse::<Function>() {
+        assert!(function.as_str().bytes().all(|byte| byte == b' ' || byte.is_ascii_graphic()));
         taken = true;
     }
     for network in Network::ALL {

@@ -53,8 +53,12 @@ fn destination() -> Address {
 }
 
 pub(super) fn policy() -> Policy {
-    let destination =
-        Destination { network: NETWORK, address: destination(), label: founding::label("known") };
+    let destination = Destination {
+        network: NETWORK,
+        address: destination(),
+        label: founding::label("known"),
+        calls: Vec::new(),
+    };
     Policy {
         destinations: vec![destination],
         confirmations: [(NETWORK, 3)].into(),
@@ -202,6 +206,7 @@ pub(crate) fn approved(log: &mut Log, valid_s: u64) -> Intent {
         includes_fee: false,
         destination: destination(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: ACCOUNT,

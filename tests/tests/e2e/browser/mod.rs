@@ -5,6 +5,7 @@ mod addresses;
 mod approver_at_night;
 mod approving;
 mod auditing;
+mod calls;
 mod clients;
 mod compliance;
 mod custody;

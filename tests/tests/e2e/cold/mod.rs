@@ -222,3 +222,48 @@ fn an_offline_hsm_pays_ether_and_a_token() {
     assert_eq!(paid, 2_000_000);
     the_audit_agrees(&house.strongroom);
 }
+
+#[test]
+fn custodians_read_a_call_before_its_allowance() {
+    let house = House::found(&["zurich"], true);
+    let desk = house.desk();
+    let anvil = &house.strongroom.networks.ethereum;
+    let key =
+        json!({ "protocol": "pkcs11-secp256k1/1", "threshold": 1, "participants": house.ids() });
+    let cold = desk.custody_in(Tier::Cold, house.key(&key, &["active"]), ETHEREUM);
+    let (deposit, _, fee_cap) = amounts(ETHEREUM);
+    house.strongroom.deposit(&cold, deposit);
+    desk.keep_up(&cold);
+    let token: Asset = "ethereum-dev/usdx".parse().unwrap();
+    let contract = anvil.deploy(COIN);
+    desk.admit(token, &format!("erc20:{contract}"));
+    let custody = desk.in_token(&cold, token);
+    house.strongroom.deposit_token(&custody, &contract, 5_000_000);
+    // This contract accepts every call.
+    let destination = house.strongroom.outside_address(ETHEREUM);
+    anvil.must("anvil_setCode", json!([destination, "0x00"]));
+    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
+    policy["destinations"].as_array_mut().unwrap().push(json!({
+        "label": "pool", "network": ETHEREUM, "address": destination,
+        "calls": ["swap(uint256 {amount in usdx}, uint8 {least})"],
+    }));
+    desk.enact(policy);
+
+    let mut request =
+        desk.request_token(&Payment { custody, destination, amount: 2_000_000, fee_cap }, token);
+    request["call"] = json!({ "function": "swap", "values": { "least": "7" } });
+    desk.approve(&text(&desk.initiator().post("/transactions", &request).ok(), "proposal"));
+    let mut visits = Vec::new();
+    let started = Instant::now();
+    while visits.len() < 3 {
+        assert!(started.elapsed() < 2 * TIMEOUT, "{visits:#?}");
+        anvil.mine(1);
+        visits
+            .extend(house.visit(&sign).into_iter().filter(|visit| visit.contains("Approved by:")));
+        thread::sleep(Duration::from_millis(300));
+    }
+    let have = |words| visits.iter().map(|visit| visit.contains(words)).collect::<Vec<_>>();
+    assert_eq!(have("SET ALLOWANCE"), [true, false, true]);
+    assert_eq!(have("least:      7"), [true, true, false]);
+    assert_eq!(have("USDX` to sign"), [true, true, false]);
+}

@@ -106,6 +106,7 @@ impl People {
             network: *network,
             address: address.clone(),
             label: label(&format!("known-{number}")),
+            calls: Vec::new(),
         };
         let assets = NETWORKS.map(Network::native_asset);
         Policy {

@@ -73,7 +73,12 @@ fn limit(policy: &mut Policy, second: &Address) {
     let asset = Network::LITECOIN_REGTEST.native_asset();
     let network = Network::LITECOIN_REGTEST;
     let address = second.clone();
-    policy.destinations.push(Destination { network, address, label: label("second") });
+    policy.destinations.push(Destination {
+        network,
+        address,
+        label: label("second"),
+        calls: Vec::new(),
+    });
     let over = Some(Threshold::Amount { asset, units: Amount::new(AMOUNT) });
     policy.rules.push(PolicyRule {
         scope: Scope { over, ..Scope::default() },

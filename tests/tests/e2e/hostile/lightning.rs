@@ -115,7 +115,12 @@ fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: 
     for (network, address, name) in
         [(NETWORK, anybody, "anybody"), (vault.network, funding.clone(), "own-node")]
     {
-        policy.destinations.push(Destination { network, address, label: label(name) });
+        policy.destinations.push(Destination {
+            network,
+            address,
+            label: label(name),
+            calls: Vec::new(),
+        });
     }
     let [max, keep, low] = [CEILING, CEILING, 0].map(Amount::new);
     let ceiling = WalletCeiling { asset: BTC, max, keep, low, colder: vault.wallet };
@@ -188,6 +193,7 @@ fn pays(from: &Custody, to: Address, amount: u128) -> Intent {
         includes_fee: false,
         destination: to,
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: from.account,
@@ -211,7 +217,7 @@ fn lapse(transfer: TransferId) -> Command {
 fn channel(node: &Custody, to: Address, amount: u128) -> MoveRequested {
     let intent = pays(node, to, amount);
     let from = AddressPath::OWN;
-    let internal = Move { from, to: node.wallet, rotation: None, utxos: Vec::new() };
+    let internal = Move { from, to: node.wallet, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

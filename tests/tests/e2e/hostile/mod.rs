@@ -17,6 +17,8 @@
 mod attempts;
 // Batches that pay something else, or a member twice.
 mod batches;
+// Calls of contracts and allowances that differ from what people approved.
+mod calls;
 // Every case, with the answer that a signer must give.
 mod catalogue;
 // Key ceremonies without a quorum, or with altered messages.

@@ -62,7 +62,12 @@ impl ObservedWorld {
             let network = Network::TRON;
             let address = strange_address(network);
             let fee_cap = FeeCap { asset: network.native_asset(), max: Amount::new(ETHER) };
-            policy.destinations.push(Destination { network, address, label: label("on-tron") });
+            policy.destinations.push(Destination {
+                network,
+                address,
+                label: label("on-tron"),
+                calls: Vec::new(),
+            });
             policy.confirmations.insert(network, 3);
             policy.rules.push(rule("fee-on-tron", fee_cap));
         });
@@ -339,6 +344,7 @@ fn retried_payment(forge: &mut Forge, tron: &Custody) -> (TransferId, Command) {
         includes_fee: false,
         destination: listed.address.clone(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: tron.account,

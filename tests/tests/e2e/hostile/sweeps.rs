@@ -83,6 +83,7 @@ pub(super) fn sweep(forge: &Forge, old: &Custody, new: &Custody, coin: &Coin) ->
         includes_fee: true,
         destination: new.address(CHANGE),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: old.account,
@@ -90,7 +91,8 @@ pub(super) fn sweep(forge: &Forge, old: &Custody, new: &Custody, coin: &Coin) ->
     };
     let from = AddressPath::OWN;
     let coins = vec![coin.outpoint.clone()];
-    let internal = Move { from, to: new.wallet, rotation: Some(proposal), utxos: coins };
+    let internal =
+        Move { from, to: new.wallet, rotation: Some(proposal), utxos: coins, allows: None };
     MoveRequested { intent, internal }
 }
 
@@ -341,6 +343,7 @@ fn sweep_intent(old: &Custody, to: &Address) -> Intent {
         includes_fee: true,
         destination: to.clone(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: old.account,

@@ -130,6 +130,7 @@ impl Custody {
             includes_fee: false,
             destination: forge.people.destinations[&self.network].clone(),
             request: None,
+            call: None,
             to_contract: false,
             reference: None,
             fees_from: self.account,
@@ -352,10 +353,11 @@ impl RawTransaction {
     }
 }
 
-/// Encodes a short byte string as RLP.
+/// Encodes at most 255 bytes as RLP.
 fn text(bytes: &[u8]) -> Vec<u8> {
     match bytes {
         [byte] if *byte < 0x80 => vec![*byte],
+        long if long.len() > 55 => [&[0xb8, u8::try_from(long.len()).unwrap()], long].concat(),
         short => [vec![0x80 + u8::try_from(short.len()).unwrap()], short.to_vec()].concat(),
     }
 }

@@ -95,12 +95,14 @@ fn requested(custody: &Custody, from: AddressPath, to: Address) -> MoveRequested
         includes_fee: true,
         destination: to,
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: custody.account,
         fee_cap: Amount::new(CAP),
     };
-    let internal = Move { from, to: custody.wallet, rotation: None, utxos: Vec::new() };
+    let internal =
+        Move { from, to: custody.wallet, rotation: None, utxos: Vec::new(), allows: None };
     MoveRequested { intent, internal }
 }
 

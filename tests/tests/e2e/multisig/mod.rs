@@ -211,6 +211,7 @@ fn propose(house: &House, txid: &str, elsewhere: &str) -> Bytes {
         includes_fee: false,
         destination: elsewhere.parse().unwrap(),
         request: None,
+        call: None,
         to_contract: false,
         reference: None,
         fees_from: id.parse().unwrap(),

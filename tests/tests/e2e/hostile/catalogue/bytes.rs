@@ -142,4 +142,27 @@ pub(super) const GROUPS: &[Group] = &[
         "batch-lost-member-in-another-batch" => Refused(SignerAttemptConsumed), "the same in another batch";
         "batch-lost-member-cancelled" => Refused(SignerAttemptConsumed), "the cancellation of that other batch, which would free its money";
     },
+    group! { "call", "A call of a contract, or its allowance, that is not what people approved":
+        "call-another-function" => Refused(SignerIntentMismatch), "another function with the same arguments";
+        "call-larger-amount" => Refused(SignerIntentMismatch), "a larger amount";
+        "call-another-recipient" => Refused(SignerIntentMismatch), "a stranger in the wallet's place";
+        "call-another-value" => Refused(SignerIntentMismatch), "another value than the maker chose";
+        "call-another-contract" => Refused(SignerIntentMismatch), "the same call data for another contract";
+        "call-with-coins" => Refused(SignerIntentMismatch), "coins that are sent along";
+        "call-with-more-data" => Refused(SignerIntentMismatch), "more bytes after the arguments";
+        "call-as-plain-payment" => Refused(SignerIntentMismatch), "a plain payment of the tokens to the contract";
+        "call-grant-unlimited" => Refused(SignerIntentMismatch), "a grant whose bytes allow any amount";
+        "call-grant-to-a-stranger" => Refused(SignerIntentMismatch), "a grant whose bytes name another spender";
+        "call-grant-of-another-token" => Refused(SignerIntentMismatch), "a grant whose bytes go to another token's contract";
+        "call-revocation-that-allows" => Refused(SignerIntentMismatch), "a revocation whose bytes allow an amount";
+        "call-function-not-admitted" => Stops(LogUnlawful), "a request for an upgrade, written as if the allowlist had it";
+        "call-function-added-by-an-officer" => Stops(PolicyTightens), "an officer's tightening that adds a function";
+        "call-allowance-unapproved" => Stops(SignerQuorum), "an allowance for a call that only one person has approved";
+        "call-allowance-above-the-amount" => Stops(InternalMove), "an allowance that the log states with more than the call's amount";
+        "call-allowance-twice" => Stops(InternalMove), "a second grant for the same call";
+        "call-allowance-while-frozen" => Stops(Frozen), "an allowance for a contract that is frozen";
+        "call-allowance-frozen-since" => Refused(Frozen), "a grant whose contract was frozen after its attempt";
+        "call-allowance-before-the-time-lock" => Refused(TimeLock), "a grant for a call whose time lock is over only by the log's dates";
+        "call-function-added-in-the-past" => Refused(TimeLock), "a grant for a function that was added to an old entry, and has cooled off only by the log's dates";
+    },
 ];

@@ -1,0 +1,57 @@
+//! Completes the call that a request names, with the function's whole text from the allowlist.
+
+use serde::Deserialize;
+use std::collections::BTreeMap;
+use strongroom_domain::{
+    Address, Asset, Refusal, Rule, State,
+    call::{Call, Function, ValueType},
+};
+use utoipa::ToSchema;
+
+/// A function of the contract at `destination`. It needs edition 2 of the log.
+#[derive(Clone, Debug, Deserialize, ToSchema)]
+#[serde(deny_unknown_fields)]
+pub struct RequestedCall {
+    /// The function's name. If the allowlist has several with this name for the asset, or if programs approve: its
+    /// whole text.
+    #[schema(example = "exactInputSingle")]
+    pub function: String,
+    /// The values of its placeholders, by name, except `amount`, `token` and `wallet`. Amounts are in base units.
+    #[serde(default)]
+    pub values: BTreeMap<String, String>,
+}
+
+/// Returns the call of a request. One that names no function calls `receive()` if it pays native coins to a contract
+/// that has it. Otherwise it is a plain payment.
+pub(super) fn complete(
+    state: &State,
+    requested: Option<&RequestedCall>,
+    asset: Asset,
+    contract: &Address,
+) -> Result<Option<Call>, Refusal> {
+    let charter = state.charter.in_force()?;
+    let functions = charter.policy.functions(asset.network(), contract);
+    let Some(requested) = requested else {
+        let receive = functions.iter().find(|function| function.as_str() == Function::RECEIVE);
+        let receive = receive.filter(|_| asset.is_native()).cloned();
+        return Ok(receive.map(|function| Call { function, values: BTreeMap::new() }));
+    };
+    charter.check_calls_edition()?;
+    let function = Function::find(functions, &requested.function, asset)?.clone();
+    let mut values = requested.values.clone();
+    for parameter in function.parameters(asset.network()) {
+        if parameter.value_type == ValueType::Address
+            && let Some(value) = values.get_mut(parameter.name)
+        {
+            let address =
+                strongroom_chains::parse_address(asset.network(), value).map_err(|error| {
+                    Refusal::new(
+                        Rule::CallInvalid,
+                        format!("the value `{}`: {error}", parameter.name),
+                    )
+                })?;
+            *value = address.to_string();
+        }
+    }
+    Ok(Some(Call { function, values }))
+}

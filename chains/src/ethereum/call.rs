@@ -1,0 +1,165 @@
+//! Writes the call data of an approved call (Solidity's ABI specification, "Formal Specification of the Encoding").
+//! Nothing here reads call data: signers write it themselves, and compare the bytes.
+
+use super::{address, keccak256, right_aligned};
+use crate::{TransactionError, family::bad};
+use strongroom_domain::{
+    Address, Intent, Tokens,
+    call::{Argument, Call, Function, ValueSlot, ValueType},
+};
+
+#[cfg(test)]
+mod tests;
+
+const WORD_BYTES: usize = 32;
+
+/// The functions of the token standards that pay or give allowances. Policies refuse their names. But a selector has
+/// only four bytes, so anybody can find a harmless name with the same one.
+const PAYING_FUNCTIONS: [&str; 10] = [
+    "transfer(address,uint256)",
+    "transferFrom(address,address,uint256)",
+    "transferAndCall(address,uint256,bytes)",
+    "approve(address,uint256)",
+    "increaseAllowance(address,uint256)",
+    "setApprovalForAll(address,bool)",
+    "safeTransferFrom(address,address,uint256)",
+    "safeTransferFrom(address,address,uint256,bytes)",
+    "safeTransferFrom(address,address,uint256,uint256,bytes)",
+    "safeBatchTransferFrom(address,address,uint256[],uint256[],bytes)",
+];
+
+/// The parts of a transaction that say what it calls.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct WrittenCall {
+    pub(super) contract: address::Account,
+    /// The native coins that are sent along.
+    pub wei: u128,
+    pub data: Vec<u8>,
+}
+
+/// Writes the call of an intent. `wallet` is the address that calls.
+pub fn write_call(
+    intent: &Intent,
+    wallet: &Address,
+    tokens: &Tokens,
+) -> Result<WrittenCall, TransactionError> {
+    let call = intent.call.as_deref().ok_or_else(|| bad("the transfer is not a call"))?;
+    let mut data = Vec::new();
+    if call.function.as_str() != Function::RECEIVE {
+        let writer = CallWriter { call, intent, wallet, tokens };
+        data.extend(selector(&call.function)?);
+        data.extend(writer.tuple(call.function.arguments())?.bytes);
+    }
+    Ok(WrittenCall {
+        contract: address::account(intent.network, intent.destination.as_str()).map_err(bad)?,
+        wei: if intent.asset.is_native() { intent.amount.units() } else { 0 },
+        data,
+    })
+}
+
+/// Returns the first four bytes of the call data. Refuses a function that is another name for one that pays.
+pub(super) fn selector(function: &Function) -> Result<[u8; 4], TransactionError> {
+    let hash = |signature: &str| keccak256(signature).first_chunk().copied().unwrap_or_default();
+    let signature = format!("{}{}", function.name(), types(function.arguments()));
+    let selector = hash(&signature);
+    match PAYING_FUNCTIONS
+        .into_iter()
+        .find(|paying| *paying != signature && hash(paying) == selector)
+    {
+        Some(paying) => Err(bad(format!("contracts would take `{signature}` for `{paying}`"))),
+        None => Ok(selector),
+    }
+}
+
+fn types(arguments: &[Argument]) -> String {
+    let type_name = |argument: &Argument| match argument {
+        Argument::Single(value_type, _) => value_type.to_string(),
+        Argument::List(value_type, _) => format!("{value_type}[]"),
+        Argument::Tuple(arguments) => types(arguments),
+    };
+    format!("({})", arguments.iter().map(type_name).collect::<Vec<_>>().join(","))
+}
+
+fn number_word(number: usize) -> Vec<u8> {
+    right_aligned::<WORD_BYTES>(&number.to_be_bytes()).to_vec()
+}
+
+fn zero_padded(mut bytes: Vec<u8>) -> Vec<u8> {
+    bytes.resize(bytes.len().next_multiple_of(WORD_BYTES), 0);
+    bytes
+}
+
+struct Encoded {
+    bytes: Vec<u8>,
+    /// A dynamic argument follows the others, and its own place has its offset.
+    is_dynamic: bool,
+}
+
+/// Everything that fills in a function.
+struct CallWriter<'a> {
+    call: &'a Call,
+    intent: &'a Intent,
+    wallet: &'a Address,
+    tokens: &'a Tokens,
+}
+
+impl CallWriter<'_> {
+    fn tuple(&self, arguments: &[Argument]) -> Result<Encoded, TransactionError> {
+        let parts: Vec<_> =
+            arguments.iter().map(|argument| self.argument(argument)).collect::<Result<_, _>>()?;
+        let head_bytes: usize = parts
+            .iter()
+            .map(|part| if part.is_dynamic { WORD_BYTES } else { part.bytes.len() })
+            .sum();
+        let mut head = Vec::new();
+        let mut tail = Vec::new();
+        for part in parts {
+            if part.is_dynamic {
+                head.extend(number_word(head_bytes.saturating_add(tail.len())));
+                tail.extend(part.bytes);
+            } else {
+                head.extend(part.bytes);
+            }
+        }
+        Ok(Encoded { is_dynamic: !tail.is_empty(), bytes: [head, tail].concat() })
+    }
+
+    fn argument(&self, argument: &Argument) -> Result<Encoded, TransactionError> {
+        match argument {
+            Argument::Single(value_type, slot) => {
+                let bytes = self.value(*value_type, slot)?;
+                Ok(Encoded { bytes, is_dynamic: *value_type == ValueType::Bytes })
+            }
+            Argument::List(value_type, slots) => {
+                let mut bytes = number_word(slots.len());
+                for slot in slots {
+                    bytes.extend(self.value(*value_type, slot)?);
+                }
+                Ok(Encoded { bytes, is_dynamic: true })
+            }
+            Argument::Tuple(arguments) => self.tuple(arguments),
+        }
+    }
+
+    fn value(&self, value_type: ValueType, slot: &ValueSlot) -> Result<Vec<u8>, TransactionError> {
+        let text = match slot {
+            ValueSlot::Fixed(text) => Some(text.clone()),
+            ValueSlot::Wallet => Some(self.wallet.to_string()),
+            ValueSlot::Token => {
+                self.tokens.get(self.intent.asset).map(|token| token.id.contract().to_string())
+            }
+            ValueSlot::Amount { .. } => Some(self.intent.amount.to_string()),
+            ValueSlot::Chosen { name, .. } => self.call.values.get(name).cloned(),
+        };
+        let text = text.ok_or_else(|| bad("the transfer lacks a value of its function"))?;
+        let bytes = value_type.read(&text).map_err(bad)?;
+        Ok(match value_type {
+            ValueType::Address
+            | ValueType::Bool
+            | ValueType::Uint { .. }
+            | ValueType::Int { .. } => right_aligned::<WORD_BYTES>(&bytes).to_vec(),
+            ValueType::FixedBytes { .. } => zero_padded(bytes),
+            ValueType::Bytes => [number_word(bytes.len()), zero_padded(bytes)].concat(),
+        })
+    }
+}

@@ -1,0 +1,162 @@
+//! Compares call data with that of ethers and alloy, and tries transactions that aren't the approved call.
+
+use super::*;
+use crate::{
+    Family as _, Planner as _,
+    check::tests::World,
+    ethereum::{Chain, Eip1559Fields, Ethereum, Gas, MovedToken, UnsignedTx, encode_call},
+    key_address,
+};
+use alloy_dyn_abi::DynSolValue;
+use alloy_primitives::{B256, U256};
+use proptest::{collection::vec, prelude::*};
+use std::collections::BTreeMap;
+use strongroom_domain::{AddressPath, Amount, Network};
+
+const NETWORK: Network = Network::ETHEREUM_DEV;
+const WALLET: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+const WHOM: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
+const TOKEN: &str = "0xA0b86991c6218b36c1d19D4a2e9Eb0cE3606eB48";
+
+/// Returns a wallet with an approved call that pays a token.
+fn calling(function: &str) -> World {
+    let mut world = World::on(NETWORK);
+    world.intent.asset = world.admit("usdc", &format!("erc20:{TOKEN}"));
+    world.intent.amount = Amount::new(250_000_000_000);
+    let values = [("least", "80000000000000000000"), ("whom", WHOM)];
+    let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    world.intent.call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
+    world
+}
+
+fn call_data(function: &str) -> Result<Vec<u8>, TransactionError> {
+    let world = calling(function);
+    Ok(write_call(&world.intent, &WALLET.parse().unwrap(), &world.tokens)?.data)
+}
+
+fn honest_transaction(world: &World) -> Eip1559Fields {
+    let own = key_address(&world.key, NETWORK, AddressPath::OWN).unwrap();
+    let call = write_call(&world.intent, &own, &world.tokens).unwrap();
+    let gas = Gas { limit: u64::MAX, max_fee: 40, max_priority_fee: 2 };
+    let empty = Eip1559Fields::empty(Chain::of(NETWORK).unwrap(), call.contract, 7, gas);
+    Eip1559Fields { input: call.data, value: call.wei, ..empty }
+}
+
+fn is_accepted(world: &World, fields: &Eip1559Fields) -> bool {
+    Ethereum.decode(&world.of(), &fields.encode().into()).is_ok()
+}
+
+#[test]
+fn call_data_is_that_of_ethers() {
+    let vectors: BTreeMap<String, String> =
+        serde_json::from_str(include_str!("../../../tests/vectors/calls.json")).unwrap();
+    for (function, data) in vectors {
+        assert_eq!(hex::encode(call_data(&function).unwrap()), data, "{function}");
+    }
+    assert_eq!(call_data("receive()"), Ok(Vec::new()));
+}
+
+#[test]
+fn only_the_bytes_of_the_intent_are_accepted() {
+    let mut world =
+        calling("swap(address {token}, uint256 {amount}, uint256 {least}, address {wallet})");
+    let honest = honest_transaction(&world);
+    assert!(is_accepted(&world, &honest));
+    for index in 0..honest.input.len() {
+        let mut changed = honest.clone();
+        changed.input[index] ^= 1;
+        assert!(!is_accepted(&world, &changed), "byte {index}");
+    }
+    let token = address::account(NETWORK, TOKEN).unwrap();
+    let plain_payment = encode_call(MovedToken::Erc20, [0; 20], honest.to, world.intent.amount);
+    for changed in [
+        Eip1559Fields { value: 1, ..honest.clone() },
+        Eip1559Fields { to: token, ..honest.clone() },
+        Eip1559Fields { input: Vec::new(), ..honest.clone() },
+        Eip1559Fields { input: [honest.input.clone(), vec![0]].concat(), ..honest.clone() },
+        Eip1559Fields { to: token, input: plain_payment, ..honest.clone() },
+    ] {
+        assert!(!is_accepted(&world, &changed), "{changed:?}");
+    }
+    world.intent.call = None;
+    assert!(!is_accepted(&world, &honest));
+}
+
+#[test]
+fn other_names_for_transfer_and_approve_are_refused() {
+    for function in [
+        "many_msg_babbage(bytes1 0x00)".to_owned(),
+        format!("sign_szabo_bytecode(bytes16 0x{}, uint128 1)", "00".repeat(16)),
+    ] {
+        assert!(call_data(&function).unwrap_err().0.starts_with("contracts would take"));
+        assert!(Ethereum.check_function(NETWORK, &function.parse().unwrap()).is_err());
+    }
+}
+
+#[test]
+fn a_mistyped_fixed_address_is_refused() {
+    let check = |address: &str| {
+        Ethereum.check_function(NETWORK, &format!("claim(address {address})").parse().unwrap())
+    };
+    assert!(check(WHOM).is_ok());
+    assert!(check(&WHOM.replace("359", "358")).is_err());
+}
+
+#[test]
+fn the_longest_calls_fit_into_a_transaction() {
+    for function in [
+        format!("f({}bytes 0x{})", "(".repeat(244), ")".repeat(244)),
+        format!("f(int8[] [0{}])", ", 0".repeat(162)),
+    ] {
+        let bytes = honest_transaction(&calling(&function)).encode();
+        UnsignedTx::parse(Chain::of(NETWORK).unwrap(), &bytes).unwrap();
+    }
+}
+
+/// An argument as a policy writes it, and as alloy has it.
+type RandomArgument = (String, DynSolValue);
+
+fn tuple_of(arguments: Vec<RandomArgument>) -> RandomArgument {
+    let (texts, values): (Vec<_>, Vec<_>) = arguments.into_iter().unzip();
+    (format!("({})", texts.join(", ")), DynSolValue::Tuple(values))
+}
+
+fn random_argument() -> impl Strategy<Value = RandomArgument> {
+    let single = prop_oneof![
+        any::<bool>().prop_map(|flag| (format!("bool {flag}"), flag.into())),
+        any::<[u8; 20]>().prop_map(|bytes| {
+            (format!("address 0x{}", hex::encode(bytes)), DynSolValue::Address(bytes.into()))
+        }),
+        (0..=i64::MAX).prop_map(|number| (format!("int64 {number}"), number.into())),
+        vec(any::<u8>(), 1..=32).prop_map(|bytes| {
+            let number = U256::from_be_slice(&bytes);
+            let bits = bytes.len() * 8;
+            (format!("uint{bits} {number}"), DynSolValue::Uint(number, bits))
+        }),
+        vec(any::<u8>(), 1..=32).prop_map(|bytes| {
+            let value = DynSolValue::FixedBytes(B256::right_padding_from(&bytes), bytes.len());
+            (format!("bytes{} 0x{}", bytes.len(), hex::encode(bytes)), value)
+        }),
+        vec(any::<u8>(), 0..40).prop_map(|bytes| (
+            format!("bytes 0x{}", hex::encode(&bytes)),
+            DynSolValue::Bytes(bytes)
+        )),
+        vec(any::<u16>(), 1..4).prop_map(|numbers| {
+            let text = format!("uint16[] {numbers:?}");
+            (text, DynSolValue::Array(numbers.into_iter().map(Into::into).collect()))
+        }),
+    ];
+    single.prop_recursive(3, 6, 3, |inner| vec(inner, 1..4).prop_map(tuple_of))
+}
+
+proptest! {
+    #[test]
+    fn call_data_is_that_of_alloy(arguments in vec(random_argument(), 1..4)) {
+        let (text, tuple) = tuple_of(arguments);
+        prop_assume!(text.len() < 500);
+        // alloy writes a comma after the only part of a tuple, and Solidity doesn't.
+        let signature = format!("f{}", tuple.sol_type_name().unwrap().replace(",)", ")"));
+        let expected = [&alloy_primitives::keccak256(signature)[..4], &tuple.abi_encode_params()].concat();
+        prop_assert_eq!(call_data(&format!("f{text}")), Ok(expected));
+    }
+}

@@ -1,0 +1,161 @@
+//! Revokes the allowance of each call: as soon as the call is signed, so that the revocation follows it directly, or when
+//! the call can't be made any more. The job `transfers` requests grants, and carries out both kinds of move.
+
+use crate::{
+    Bus, ChainNodes, CommandError,
+    lookup::holding,
+    worker::{Job, Next, StepError, Wait, Wakeup, after},
+};
+use std::{sync::Arc, time::Duration};
+use strongroom_chains::planner;
+use strongroom_domain::{
+    Amount, Command, MoveLimits, Network, Refusal, Rule, State, Stream, Timestamp, TransferId,
+    account::Claim,
+    allowance_move,
+    charter::Role,
+    transfer::{MoveRequested, Transfer, TransferRequest},
+};
+
+/// The time after which a move that was refused is requested again.
+const RETRY_DELAY: Duration = Duration::from_secs(30);
+/// The time between two revocations of the same allowance, because each one that fails can cost a fee.
+const REPEAT_DELAY: Duration = Duration::from_mins(10);
+
+/// The job. Its items are the calls whose contracts may have an allowance.
+pub struct Allowances {
+    pub bus: Bus,
+    pub nodes: Arc<ChainNodes>,
+}
+
+enum AllowanceStep {
+    Done,
+    Wait(&'static str),
+    Revoke(Network),
+}
+
+impl Job for Allowances {
+    const NAME: &'static str = "allowances";
+    type Item = TransferId;
+    /// The time before which no further revocation is requested.
+    type Memory = Timestamp;
+
+    fn items(&self) -> Vec<TransferId> {
+        self.bus.read(|state| {
+            let open = state.allowances.iter().filter(|(_, allowance)| !allowance.is_over);
+            open.map(|(call, _)| *call).collect()
+        })
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<TransferId> {
+        if let Wakeup::Entry(Stream::Freezes | Stream::Charter) = wakeup {
+            return self.items();
+        }
+        let Wakeup::Entry(Stream::Transfer(id)) = wakeup else { return Vec::new() };
+        self.bus.read(|state| {
+            let request = state.transfers.get(&id).and_then(Transfer::request);
+            let call = request.and_then(TransferRequest::allows).unwrap_or(id);
+            if state.allowances.contains_key(&call) { vec![call] } else { Vec::new() }
+        })
+    }
+
+    async fn step(&self, call: &TransferId, not_before: &mut Timestamp) -> Result<Next, StepError> {
+        let now = self.bus.now();
+        match self.bus.read(|state| next_step(state, *call))? {
+            AllowanceStep::Done => Ok(Next::Done),
+            AllowanceStep::Wait(reason) => {
+                Ok(Next::Wait(Wait::new(reason).until(after(now, RETRY_DELAY))))
+            }
+            AllowanceStep::Revoke(_) if now < *not_before => {
+                let wait = Wait::new(
+                    "the contract may keep its allowance, because the revocation has failed",
+                );
+                let action = "find out why: the server tries again by itself";
+                Ok(Next::Wait(wait.until(*not_before).alarm(Role::Officer, action)))
+            }
+            AllowanceStep::Revoke(network) => {
+                let next = request_move(&self.bus, &self.nodes, network, *call).await?;
+                if matches!(next, Next::Continue) {
+                    *not_before = after(now, REPEAT_DELAY);
+                }
+                Ok(next)
+            }
+        }
+    }
+}
+
+fn next_step(state: &State, call: TransferId) -> Result<AllowanceStep, Refusal> {
+    let allowance = state.allowances.get(&call).filter(|allowance| !allowance.is_over);
+    let Some(allowance) = allowance else { return Ok(AllowanceStep::Done) };
+    let grant = state.transfers.get(&allowance.grant);
+    Ok(if allowance.revocation.is_some() {
+        AllowanceStep::Wait("the revocation")
+    } else if state.transfers.get(&call).is_some_and(Transfer::awaits_signature) {
+        AllowanceStep::Wait("the call")
+    } else if grant.is_some_and(Transfer::awaits_signature) {
+        AllowanceStep::Wait("the grant")
+    } else {
+        AllowanceStep::Revoke(holding(state, allowance.wallet)?.network)
+    })
+}
+
+/// Requests the grant of a call's allowance, or its revocation if it has one. Waits with an alarm if that is refused.
+pub(crate) async fn request_move(
+    bus: &Bus,
+    nodes: &ChainNodes,
+    network: Network,
+    call: TransferId,
+) -> Result<Next, StepError> {
+    let quote = nodes.quote(network).await?;
+    // An allowance costs no more than a payment of the token.
+    let fee = planner(network)?.token_sweep_fee(&quote).unwrap_or(Amount::new(u128::MAX));
+    let id = TransferId(bus.new_id());
+    let now = bus.now();
+    let refusal = match bus.read(|state| affordable_move(state, call, id, fee, now)) {
+        Ok(requested) => match bus.record(Command::RequestMove(requested)).await {
+            Ok(_) => return Ok(Next::Continue),
+            Err(CommandError::Refused(refusal)) => refusal,
+            Err(error) => return Err(error.into()),
+        },
+        Err(refusal) => refusal,
+    };
+    let wait = Wait::new(format!("the call's allowance can't be changed: {refusal}"));
+    let action = "remove the cause, or propose to the quorum what removes it";
+    Ok(Next::Wait(wait.until(after(now, RETRY_DELAY)).alarm(Role::Initiator, action)))
+}
+
+/// Returns the next move, with a fee cap that the budget, the account and the wallet can all afford.
+fn affordable_move(
+    state: &State,
+    call: TransferId,
+    id: TransferId,
+    fee: Amount,
+    now: Timestamp,
+) -> Result<MoveRequested, Refusal> {
+    let mut requested = allowance_move(state, call, id, now)?;
+    let intent = &mut requested.intent;
+    let limits = MoveLimits::of(state, intent.wallet, now)?;
+    let claim = state.accounts.get(&limits.account).and_then(|account| account.claim().ok());
+    let in_account = claim.map_or(Amount::ZERO, Claim::available);
+    let in_budget = limits.budget.left(limits.total);
+    let in_wallet = holding(state, intent.wallet)?.funds.balance()?.of(intent.asset).free();
+    let mut room = in_budget.min(in_account).min(in_wallet);
+    // A grant takes only half, and none of the call's fee cap, so that the call and the revocation can follow.
+    if let Some(Transfer::Approved(request)) = state.transfers.get(&call) {
+        room = Amount::new(room.min(in_wallet.saturating_sub(request.intent.fee_cap)).units() / 2);
+    }
+    intent.fee_cap = limits.cap.min(room);
+    if intent.fee_cap >= fee {
+        return Ok(requested);
+    }
+    let coins = |amount| state.tokens().brief(amount, intent.asset);
+    let reason = format!(
+        "granting and revoking can cost {} each. Upkeep allows {} for each and {} in all, its account has {}, \
+         and the wallet has {}, also for the call's own fee cap",
+        coins(fee),
+        coins(limits.cap),
+        coins(in_budget),
+        coins(in_account),
+        coins(in_wallet),
+    );
+    Err(Refusal::new(Rule::Budget, reason))
+}

@@ -1,0 +1,173 @@
+//! The steps in which a call differs from a payment. Before it is planned, it waits for its allowance and for the wallet's
+//! last call. Before it is confirmed, the tokens that its contract took are compared with what was approved.
+
+use super::{SHORT_WAIT, Transfers, destination::address_at, sign::Signing};
+use crate::{
+    allowances::request_move,
+    worker::{Next, StepError},
+};
+use strongroom_chains::Estimate;
+use strongroom_domain::{
+    AddressPath, Intent, Rule, State, Sums, Timestamp,
+    audit::check_member,
+    charter::Role,
+    check_allowance,
+    deposit::BlockRef,
+    earlier_allowance, granted_call,
+    transfer::{Attempts, Transfer, TransferRequest},
+};
+use strongroom_node_clients::TransactionStatus;
+
+/// Returns whether a call needs an allowance that nobody has requested yet. No node can try such a call.
+pub(super) fn lacks_grant(state: &State, intent: &Intent) -> bool {
+    let needs_allowance = state
+        .charter
+        .in_force()
+        .is_ok_and(|charter| intent.allowance_token(&charter.policy.tokens).is_some());
+    needs_allowance && !state.allowances.contains_key(&intent.transfer)
+}
+
+/// Returns why a call can't be planned yet because of an allowance.
+fn awaited_allowance(state: &State, intent: &Intent, estimate: &Estimate) -> Option<String> {
+    let Some(allowance) = state.allowances.get(&intent.transfer) else {
+        let earlier = earlier_allowance(state, intent)?;
+        return Some(format!("the allowance of call {earlier} must be revoked first"));
+    };
+    // The call succeeds once a block has the grant, so it needn't wait for confirmations.
+    let is_under_way = state.transfers.get(&allowance.grant).is_some_and(|grant| !grant.is_over());
+    let is_awaited = check_allowance(state, intent.transfer).is_err()
+        || (is_under_way && matches!(estimate, Estimate::Fails { .. }));
+    is_awaited.then(|| format!("its allowance, transfer {}", allowance.grant))
+}
+
+/// Returns why a grant or its call must end unsigned: the other one has ended, or the contract shouldn't keep the
+/// allowance. A freeze lets other transfers wait, but ends such a call, because the contract may have been hacked.
+fn reason_to_end(state: &State, request: &TransferRequest, now: Timestamp) -> Option<String> {
+    if let Some(call) = granted_call(state, request) {
+        let has_ended = state.transfers.get(&call).is_none_or(Transfer::is_over);
+        return has_ended.then(|| "its call has ended".to_owned());
+    }
+    request.intent.allowance_token(&state.charter.in_force().ok()?.policy.tokens)?;
+    let allowance = state.allowances.get(&request.intent.transfer);
+    if let Some(allowance) = allowance {
+        let grant = state.transfers.get(&allowance.grant);
+        let has_failed = grant.is_some_and(|grant| grant.is_over() && !grant.is_confirmed());
+        if has_failed || allowance.is_over || allowance.revocation.is_some() {
+            return Some(format!(
+                "its allowance has failed or ended: see transfer {}",
+                allowance.grant
+            ));
+        }
+    }
+    // An offline signer may have signed an attempt in time, so only signers can tell whether its approval has expired.
+    let has_attempt = state.transfers.get(&request.intent.transfer)?.attempts().is_some();
+    let valid_at = if has_attempt { Timestamp::EPOCH } else { now };
+    let refusal = check_member(state, request.intent.transfer, now, valid_at).err()?;
+    let can_wait = matches!(refusal.rule, Rule::ClearanceMissing | Rule::TimeLock)
+        || (refusal.rule == Rule::Frozen && allowance.is_none());
+    (!can_wait).then(|| refusal.to_string())
+}
+
+impl Transfers {
+    /// Ends an unsigned call or grant that has a [`reason_to_end`]. Returns `None` for all other transfers.
+    pub(super) async fn end_call_or_grant(
+        &self,
+        transfer: &Transfer,
+        signing: &mut Signing,
+    ) -> Result<Option<Next>, StepError> {
+        let request = transfer.request().filter(|request| request.intent.call.is_some());
+        let Some(request) = request.filter(|_| transfer.awaits_signature()) else {
+            return Ok(None);
+        };
+        let now = self.bus.now();
+        let Some(reason) = self.bus.read(|state| reason_to_end(state, request, now)) else {
+            return Ok(None);
+        };
+        let id = request.intent.transfer;
+        match transfer.attempts() {
+            None => self.fail(id, reason, Vec::new()).await.map(Some),
+            // Its cancellation is under way.
+            Some(attempts) if attempts.returns.is_some() || attempts.is_abandoned() => Ok(None),
+            Some(attempts) => self.give_up(id, attempts, reason, signing).await.map(Some),
+        }
+    }
+
+    /// Returns the wait of a call that can't be planned yet. The caller has the wallet's planning lock.
+    pub(super) async fn wait_before_call(
+        &self,
+        request: &TransferRequest,
+        estimate: &Estimate,
+    ) -> Result<Option<Next>, StepError> {
+        if !request.is_call() {
+            return Ok(None);
+        }
+        let intent = &request.intent;
+        if let Some(reason) = self.bus.read(|state| awaited_allowance(state, intent, estimate)) {
+            return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
+        }
+        // Balances are compared by block, so the effects of two calls in one block couldn't be told apart.
+        let earlier_calls: Vec<Attempts> = self.bus.read(|state| {
+            let calls = state.transfers_from(intent.wallet).filter(|(_, other)| other.is_call());
+            calls.filter_map(|(transfer, _)| Transfer::attempts(transfer).cloned()).collect()
+        });
+        for attempts in &earlier_calls {
+            if !self.is_in_block(attempts).await? {
+                let reason = format!(
+                    "the wallet's last call, transfer {}",
+                    attempts.request.intent.transfer
+                );
+                return Ok(Some(Next::Wait(self.wait(SHORT_WAIT, reason))));
+            }
+        }
+        Ok(None)
+    }
+
+    async fn is_in_block(&self, attempts: &Attempts) -> Result<bool, StepError> {
+        let node = self.node(attempts.request.intent.network)?;
+        for attempt in attempts.complete.values() {
+            if let TransactionStatus::InBlock(_) =
+                node.status(&attempt.signed.transaction, 0).await?
+            {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Requests the allowance of a call that lacks it. The caller has planned the call, so the wallet can afford it.
+    pub(super) async fn request_grant(&self, intent: &Intent) -> Result<Option<Next>, StepError> {
+        if !self.bus.read(|state| lacks_grant(state, intent)) {
+            return Ok(None);
+        }
+        request_move(&self.bus, &self.nodes, intent.network, intent.transfer).await.map(Some)
+    }
+
+    /// Returns an alarm if a call in this block took other tokens than were approved, or another amount.
+    pub(super) async fn check_taken(
+        &self,
+        intent: &Intent,
+        transaction: &str,
+        block: &BlockRef,
+    ) -> Result<Option<Next>, StepError> {
+        let tokens = self.bus.read(State::tokens);
+        let caller = self.bus.read(|state| address_at(state, intent.wallet, AddressPath::OWN))?;
+        let node = self.node(intent.network)?;
+        let taken = node.tokens_taken(&caller, transaction, block, &tokens).await?;
+        let mut approved = Sums::from([(intent.asset, intent.amount)]);
+        approved.remove(&intent.network.native_asset());
+        let Some(taken) = taken.filter(|taken| *taken != approved) else { return Ok(None) };
+        let describe = |sums: &Sums| {
+            let parts: Vec<_> =
+                sums.iter().map(|(asset, sum)| tokens.brief(*sum, *asset)).collect();
+            if parts.is_empty() { "no tokens".to_owned() } else { parts.join(" and ") }
+        };
+        let reason = format!(
+            "the call took {}, but people approved {}",
+            describe(&taken),
+            describe(&approved)
+        );
+        let action = "freeze the contract, and find out why. Some blocks later, the call is booked as \
+                      approved, and reconciliation records the difference";
+        Ok(Some(self.alarm(reason, Role::Officer, action)))
+    }
+}

@@ -1,0 +1,172 @@
+//! Decides who may call a contract, and when its allowance is granted and revoked. The policy decides which functions
+//! there are.
+//!
+//! The grant is signed before the call or the revocation gets a higher account nonce. So the chain takes it first.
+
+use super::moves::{MoveLimits, upkeep};
+use crate::{
+    AddressPath, Amount, Intent, Refusal, Rule, Spends, State, Timestamp, TransferId,
+    audit::check_member,
+    call::{Allowance, Call},
+    transfer::{Move, MoveRequested, Transfer, TransferRequest},
+};
+
+/// Checks the request of a call. Payments pass.
+pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let Some(call) = &intent.call else { return Ok(()) };
+    let charter = state.charter.in_force()?;
+    charter.check_calls_edition()?;
+    call.check(intent)?;
+    check_caller(state, intent)?;
+    if intent.allowance_token(&charter.policy.tokens).is_some() {
+        upkeep(state, intent.network).map_err(|Refusal { reason, .. }| {
+            Refusal::new(Rule::CallInvalid, format!("{reason}, which must pay for the allowance"))
+        })?;
+    }
+    Ok(())
+}
+
+/// Contracts know addresses, and not clients. Their claims and all that they send back belong to the wallet's own address.
+/// So only its owner may call, or one client could claim another's reward.
+fn check_caller(state: &State, intent: &Intent) -> Result<(), Refusal> {
+    let claim = state.claim(intent.account)?;
+    if claim.only_to.is_some() {
+        return Rule::AccountRestricted.refuse("withheld money can't be used for a call");
+    }
+    if let Some((_, Some(owner))) = state.holding(intent.wallet)?.address_at(AddressPath::OWN)
+        && state.claim(owner)?.client == claim.client
+    {
+        return Ok(());
+    }
+    Rule::CallInvalid.refuse(
+        "only the client who has the wallet's first address can call contracts: give this client a \
+         wallet of its own",
+    )
+}
+
+/// Returns the only move that the allowance of this call can have next: first its grant, and then its revocation. It
+/// sends no coins to the token's contract, and has the highest fee cap that moves may have.
+pub fn allowance_move(
+    state: &State,
+    call: TransferId,
+    transfer: TransferId,
+    now: Timestamp,
+) -> Result<MoveRequested, Refusal> {
+    let (wallet, token, approve) = if let Some(allowance) = state.allowances.get(&call) {
+        check_stands(state, allowance)?;
+        (allowance.wallet, &allowance.token, Call::approve(&allowance.spender, Amount::ZERO)?)
+    } else {
+        let intent = check_member(state, call, now, now)?.intent;
+        let Some(token) = intent.allowance_token(&state.policy()?.tokens) else {
+            return Rule::InternalMove.refuse("this transfer needs no allowance");
+        };
+        if let Some(earlier) = earlier_allowance(state, intent) {
+            let reason = format!("the contract may still have the allowance of call {earlier}");
+            return Rule::InternalMove.refuse(reason);
+        }
+        (intent.wallet, token, Call::approve(&intent.destination, intent.amount)?)
+    };
+    let network = state.holding(wallet)?.network;
+    let limits = MoveLimits::of(state, wallet, now)?;
+    let intent = Intent {
+        transfer,
+        reference: None,
+        account: limits.account,
+        wallet,
+        network,
+        asset: network.native_asset(),
+        amount: Amount::ZERO,
+        includes_fee: false,
+        destination: token.clone(),
+        request: None,
+        call: Some(Box::new(approve)),
+        to_contract: true,
+        fees_from: limits.account,
+        fee_cap: limits.cap,
+    };
+    let internal = Move {
+        from: AddressPath::OWN,
+        to: wallet,
+        rotation: limits.rotation,
+        utxos: Vec::new(),
+        allows: Some(call),
+    };
+    Ok(MoveRequested { intent, internal })
+}
+
+/// Returns a call that must have its allowance revoked before this one gets its own. A token keeps only one for each
+/// owner and spender.
+pub fn earlier_allowance(state: &State, intent: &Intent) -> Option<TransferId> {
+    let token = intent.allowance_token(&state.policy().ok()?.tokens)?;
+    let (call, _) = state.allowances.iter().find(|(_, allowance)| {
+        !allowance.is_over
+            && allowance.wallet == intent.wallet
+            && allowance.token == *token
+            && allowance.spender == intent.destination
+    })?;
+    Some(*call)
+}
+
+/// Checks a grant or revocation. The server chooses only its id and its fee cap.
+pub(super) fn check_move(
+    state: &State,
+    call: TransferId,
+    requested: &MoveRequested,
+    now: Timestamp,
+) -> Result<(), Refusal> {
+    let mut expected = allowance_move(state, call, requested.intent.transfer, now)?;
+    expected.intent.fee_cap = requested.intent.fee_cap;
+    if *requested == expected {
+        return Ok(());
+    }
+    Rule::InternalMove
+        .refuse("an allowance has exactly its call's token, contract and amount, and then 0")
+}
+
+/// Checks that the grant is signed, and that nothing revokes it yet.
+fn check_stands(state: &State, allowance: &Allowance) -> Result<(), Refusal> {
+    if allowance.is_over || allowance.revocation.is_some() {
+        return Rule::TransferState.refuse("its allowance has ended");
+    }
+    if state.transfer(allowance.grant).awaits_signature() {
+        let reason = format!("it waits for its allowance, transfer {}", allowance.grant);
+        return Rule::TransferState.refuse(reason);
+    }
+    Ok(())
+}
+
+/// Refuses the first attempt of a call that lacks its allowance. Other transfers pass.
+pub fn check_allowance(state: &State, id: TransferId) -> Result<(), Refusal> {
+    let Transfer::Approved(request) = state.transfer(id) else { return Ok(()) };
+    if request.intent.allowance_token(&state.policy()?.tokens).is_none() {
+        return Ok(());
+    }
+    match state.allowances.get(&id) {
+        Some(allowance) => check_stands(state, allowance),
+        None => Rule::TransferState.refuse("the call needs an allowance first"),
+    }
+}
+
+/// Refuses a call or a revocation that would come before its grant on the chain. A server could free a lower nonce by
+/// falsely confirming the grant. Then the allowance would stand, although the log shows it as revoked.
+pub(super) fn check_nonce(
+    state: &State,
+    request: &TransferRequest,
+    spends: &Spends,
+) -> Result<(), Refusal> {
+    let id = request.intent.transfer;
+    if let Some(allowance) = state.allowances.get(&request.allows().unwrap_or(id))
+        && allowance.grant != id
+        && matches!(spends, Spends::AccountNonce(nonce) if Some(*nonce) <= allowance.grant_nonce)
+    {
+        return Rule::WalletReserved.refuse("its account nonce must be above that of the grant");
+    }
+    Ok(())
+}
+
+/// Returns the call whose approval a signer must check for this move. `None` for a revocation and other moves, which let
+/// nobody take anything.
+pub fn granted_call(state: &State, request: &TransferRequest) -> Option<TransferId> {
+    let revocation = |call| state.allowances.get(&call)?.revocation;
+    request.allows().filter(|call| revocation(*call) != Some(request.intent.transfer))
+}

@@ -1,0 +1,479 @@
+//! Calls of contracts: which functions a policy can admit, who may call them with which values, and their allowances.
+
+use crate::{
+    book::*,
+    commands::*,
+    forgetting::forget,
+    governance,
+    institution::OLA,
+    names::*,
+    policy::{enact, propose},
+    rules::{refused_by, tightened},
+    tokens::{self, usdc},
+};
+use strongroom_domain::{
+    AccountId, Amount, Command, FreezeId, Intent, ProposalId, Rule, allowance_move,
+    call::{Call, Function},
+    charter::PeopleChange,
+    freeze::{self, FreezeScope},
+    policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
+    statement::Answer,
+    transfer::{MoveRequested, ReturnAuthorised, ReturnPurpose},
+};
+use uuid::Uuid;
+
+const ROUTER: &str = "0x68b3465833fb72A70ecDF485E0e4C7bD8665Fc45";
+const SWAP: &str =
+    "swap(address {token}, uint16 {amount}, uint256 {least in eth}, address {wallet})";
+const BURN: &str = "burn(uint256 {amount in usdc})";
+const BLOCK: &str = "block(address {whom}, bool {blocked})";
+const POLICY: ProposalId = ProposalId(Uuid::from_u128(0xc9));
+
+/// The numbers of a swap's three transfers.
+const CALL: u8 = 1;
+const GRANT: u8 = 2;
+const REVOCATION: u8 = 3;
+
+fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
+    let calls = functions.iter().map(|text| text.parse().unwrap()).collect();
+    Destination { network: ETH.network(), address: address(at), label: label(name), calls }
+}
+
+/// The client has 1 000 tokens, of which it may pay 600 a day, and pays for upkeep.
+fn admitting() -> Book {
+    let mut book = Book::with_officers();
+    governance::change(&mut book, 0xc1, PeopleChange::ChangeEdition { edition: 2 });
+    tokens::admit(&mut book, "treasury");
+    tokens::receive(&mut book, 9, 1_000);
+    enact(&mut book, ProposalId(Uuid::from_u128(0xc2)), |policy| {
+        policy.destinations.push(contract("token", tokens::CONTRACT, &[BURN, BLOCK]));
+        policy.destinations.push(contract("router", ROUTER, &[SWAP, "claim()"]));
+        let max = VelocityLimit::Amount { asset: usdc(), units: Amount::new(600) };
+        policy.rules.push(rule("a-day", Velocity { window_s: 86_400, per: LimitPer::Client, max }));
+        let upkeep = policy.upkeep.get_mut(&ETH.network()).unwrap();
+        upkeep.account = ETH_ACCOUNT;
+        upkeep.per_day = Amount::new(10_000);
+    });
+    book.wait(3_600);
+    book
+}
+
+/// Returns a call that takes nothing.
+fn call(n: u8, at: &str, function: &str, values: &[(&str, &str)]) -> Intent {
+    let values = values.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
+    let call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
+    Intent { destination: address(at), call, ..intent(n, ETH_WALLET, 0) }
+}
+
+fn paying(amount: u128, intent: Intent) -> Intent {
+    let account = AccountId::of(CLIENT, usdc());
+    Intent { account, asset: usdc(), amount: Amount::new(amount), ..intent }
+}
+
+fn swap(n: u8, amount: u128) -> Intent {
+    paying(amount, call(n, ROUTER, SWAP, &[("least", "80")]))
+}
+
+fn request(book: &Book, n: u8, intent: Intent) -> Command {
+    let expires_at = book.in_an_hour();
+    Command::RequestTransfer { intent, proposal: transfer_proposal(n), maker: MAKER, expires_at }
+}
+
+fn approve(book: &mut Book, n: u8, intent: Intent) {
+    book.put(request(book, n, intent)).unwrap();
+    book.approve(transfer_proposal(n), &[ANN, BEN]);
+}
+
+fn next_move(book: &Book, call: u8, n: u8) -> Result<MoveRequested, Rule> {
+    allowance_move(&book.state, transfer(call), transfer(n), book.now)
+        .map_err(|refusal| refusal.rule)
+}
+
+/// Requests the next move of the swap's allowance, and returns what it calls.
+fn request_move(book: &mut Book, n: u8) -> String {
+    let requested = next_move(book, CALL, n).unwrap();
+    book.put(Command::RequestMove(requested.clone())).unwrap();
+    requested.intent.call.unwrap().function.to_string()
+}
+
+fn sign_attempt(book: &mut Book, n: u8) {
+    book.put(book.attempt(n, 1)).unwrap();
+    book.authorised(n, 1).unwrap();
+    book.put(signed(n, 1)).unwrap();
+}
+
+fn approved_swap() -> Book {
+    let mut book = admitting();
+    approve(&mut book, CALL, swap(CALL, 400));
+    book
+}
+
+fn granted() -> Book {
+    let mut book = approved_swap();
+    assert_eq!(request_move(&mut book, GRANT), format!("approve(address {ROUTER}, uint256 400)"));
+    sign_attempt(&mut book, GRANT);
+    book.put(confirm(GRANT, 1, 0, None)).unwrap();
+    book
+}
+
+/// A log with a whole swap, a call that takes nothing, and both refusals of the allowlist.
+pub(crate) fn called() -> Book {
+    let mut book = granted();
+    sign_attempt(&mut book, CALL);
+    assert_eq!(
+        request_move(&mut book, REVOCATION),
+        format!("approve(address {ROUTER}, uint256 0)")
+    );
+    sign_attempt(&mut book, REVOCATION);
+    book.put(confirm(CALL, 1, 400, None)).unwrap();
+    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
+    approve(
+        &mut book,
+        4,
+        call(4, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]),
+    );
+    sign_attempt(&mut book, 4);
+    book.put(confirm(4, 1, 0, None)).unwrap();
+    for (n, intent) in
+        [(5, Intent { call: None, ..swap(5, 1) }), (6, call(6, ROUTER, "upgrade()", &[]))]
+    {
+        let events = book.put(request(&book, n, intent)).unwrap();
+        refused_by(&events, Rule::DestinationAllowlist, "allowlist");
+    }
+    book
+}
+
+fn cancel_call() -> Command {
+    Command::CancelTransfer { transfer: transfer(CALL), person: MAKER }
+}
+
+fn freeze_contract(at: &str) -> Command {
+    let scope = FreezeScope::Destination { network: ETH.network(), address: address(at) };
+    let freeze = FreezeId(Uuid::from_u128(0xf1));
+    Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: "hacked".to_owned() })
+}
+
+#[test]
+fn calls_are_booked_like_payments() {
+    let book = called();
+    let funds = &book.state.wallets[&ETH_WALLET].holding().unwrap().funds;
+    assert_eq!(funds.total(usdc()).units(), 600);
+    assert_eq!(funds.total(ETH).units(), 1_800_000 - 4 * 400);
+    assert_eq!(
+        book.state.accounts[&AccountId::of(CLIENT, usdc())].claim().unwrap().total.units(),
+        600
+    );
+}
+
+#[test]
+fn edition_1_has_no_calls() {
+    let mut book = Book::with_officers();
+    let admit =
+        |policy: &mut Policy| policy.destinations.push(contract("pool", ROUTER, &["claim()"]));
+    book.refused(propose(&book, POLICY, admit), Rule::Edition);
+    book.refused(request(&book, 1, call(1, ROUTER, "claim()", &[])), Rule::Edition);
+}
+
+#[test]
+fn a_wrong_function_is_explained() {
+    for (text, advice) in [
+        ("", "begin with its name"),
+        ("claim", "expected `(`"),
+        ("claim()\nTo: me", "nothing can follow"),
+        ("claim(bool true", "`)` is missing"),
+        ("claim(bool true,bool true)", "expected `, `"),
+        ("claim(uint 1)", "not a type"),
+        ("claim(uint08 1)", "not a type"),
+        ("claim(bytes33 0x)", "not a type"),
+        ("claim(uint256)", "what is sent"),
+        ("multicall(bytes[] [0x])", "Lists can't have bytes"),
+        ("claim(uint8 256)", "below 2^8"),
+        ("claim(int8 128)", "below 2^7"),
+        ("claim(address 0x12)", "20 bytes"),
+        ("execute(bytes {data})", "must be fixed"),
+        ("execute(bytes32[] [{data}])", "must be fixed"),
+        ("claim(address {Wallet})", "a-z"),
+        ("claim(uint256 {wallet})", "can't have the type"),
+        ("claim(address {to in eth})", "is an amount"),
+        ("claim(address {token})", "also needs"),
+        ("burn(uint256 {amount})", "{amount in usdc}"),
+        ("burn(uint256[] [{amount in usdc}, {amount in usdc}])", "only once"),
+        (&format!("claim(bytes 0x{})", "00".repeat(250)), "500 characters"),
+    ] {
+        let error = text.parse::<Function>().unwrap_err().to_string();
+        assert!(error.contains(advice), "{error}");
+    }
+}
+
+#[test]
+fn a_policy_admits_nothing_that_evades_its_limits() {
+    let mut book = admitting();
+    let functions = [
+        "transfer(address {to}, uint256 {sum})",
+        "transferFrom(address {wallet}, address {to}, uint256 {sum})",
+        "approve(address {to}, uint256 1)",
+        "permit()",
+        "approve(address {to}, uint256 0)",
+        "withdraw(uint256 {assets}, address {to}, address {wallet})",
+        "setApprovalForAll(address {to}, bool true)",
+        "deposit(uint256 {amount in usdc}, address {receiver})",
+        "deposit(uint256 {amount in dai})",
+        "deposit(address {token}, uint256 {amount in eth})",
+        "mint(uint256 {new in dai})",
+    ];
+    let others = [
+        contract("new", "any", &["claim()"]),
+        contract("new", "0xNew", &["claim()", "claim()"]),
+        Destination { network: LTC.network(), ..contract("new", "0xNew", &["claim()"]) },
+    ];
+    for destination in
+        functions.map(|text| contract("new", "0xNew", &[text])).into_iter().chain(others)
+    {
+        let proposal = propose(&book, POLICY, |policy| policy.destinations.push(destination));
+        let refusal = book.put(proposal).unwrap_err();
+        assert!(
+            refusal.rule == Rule::PolicyInvalid && refusal.reason.starts_with("new"),
+            "{refusal}"
+        );
+    }
+}
+
+#[test]
+fn an_entry_with_other_functions_is_new() {
+    let mut book = admitting();
+    let add = |policy: &mut Policy| {
+        policy.destinations.last_mut().unwrap().calls.push("exit()".parse().unwrap());
+    };
+    book.refused(tightened(&book, add), Rule::PolicyTightens);
+    enact(&mut book, POLICY, add);
+    let events = book.put(request(&book, 1, call(1, ROUTER, "exit()", &[]))).unwrap();
+    refused_by(&events, Rule::DestinationAllowlist, "known");
+    approve(&mut book, 2, paying(5, call(2, tokens::CONTRACT, BURN, &[])));
+    book.wait(3_600);
+    approve(&mut book, 3, call(3, ROUTER, "exit()", &[]));
+}
+
+#[test]
+fn a_request_must_fit_its_function() {
+    let mut book = admitting();
+    let with_values = |values| paying(1, call(1, ROUTER, SWAP, values));
+    let block = call(1, tokens::CONTRACT, BLOCK, &[("whom", ROUTER), ("blocked", "true")]);
+    for (intent, advice) in [
+        (with_values(&[]), "`least` is missing"),
+        (with_values(&[("least", "1"), ("wallet", ROUTER)]), "no value `wallet`"),
+        (with_values(&[("least", "1\nTo: me")]), "the value `least`"),
+        (with_values(&[("least", &"9".repeat(40))]), "2^128"),
+        (swap(1, 0), "more than zero"),
+        (swap(1, 65_536), "below 2^16"),
+        (Intent { includes_fee: true, ..swap(1, 1) }, "its fee"),
+        (paying(1, call(1, ROUTER, "claim()", &[])), "needs ethereum-dev/eth"),
+        (
+            Intent { amount: Amount::new(5), ..call(1, tokens::CONTRACT, BURN, &[]) },
+            "needs ethereum-dev/usdc",
+        ),
+        (Intent { amount: Amount::new(5), ..block }, "must be 0"),
+    ] {
+        let refusal = book.put(request(&book, 1, intent)).unwrap_err();
+        assert!(refusal.rule == Rule::CallInvalid && refusal.reason.contains(advice), "{refusal}");
+    }
+}
+
+#[test]
+fn a_client_cannot_claim_anothers_reward() {
+    let mut book = admitting();
+    let intent =
+        Intent { account: tokens::GAS, fees_from: tokens::GAS, ..call(1, ROUTER, "claim()", &[]) };
+    book.refused(request(&book, 1, intent), Rule::CallInvalid);
+}
+
+#[test]
+fn approvers_read_the_function_and_each_value() {
+    let text = approved_swap().statement(transfer_proposal(CALL), CAT, Answer::Approve);
+    let lines = format!(
+        "To:           {ROUTER}\nCalls:        {SWAP}\n  least:      0.000000000000000080 ETH (80 wei)\nKnown as:     router\n"
+    );
+    assert!(text.contains(&lines), "{text}");
+}
+
+#[test]
+fn only_an_approved_call_gets_an_allowance() {
+    let mut book = admitting();
+    assert_eq!(next_move(&book, CALL, GRANT), Err(Rule::TransferState));
+    book.put(request(&book, CALL, swap(CALL, 400))).unwrap();
+    assert_eq!(next_move(&book, CALL, GRANT), Err(Rule::SignerQuorum));
+    approve(&mut book, 4, paying(5, call(4, tokens::CONTRACT, BURN, &[])));
+    assert_eq!(next_move(&book, 4, GRANT), Err(Rule::InternalMove));
+    approve(&mut book, 5, paying(5, intent(5, ETH_WALLET, 0)));
+    assert_eq!(next_move(&book, 5, GRANT), Err(Rule::InternalMove));
+}
+
+#[test]
+fn the_server_cannot_change_a_grant() {
+    let mut book = approved_swap();
+    let honest = next_move(&book, CALL, GRANT).unwrap();
+    let allowing = |spender: &str, amount: u32| {
+        let text = format!("approve(address {spender}, uint256 {amount})");
+        Intent { call: call(GRANT, ROUTER, &text, &[]).call, ..honest.intent.clone() }
+    };
+    for intent in [
+        allowing(ROUTER, 401),
+        allowing(tokens::CONTRACT, 400),
+        Intent { destination: address(ROUTER), ..honest.intent.clone() },
+        Intent { amount: Amount::new(1), ..honest.intent.clone() },
+    ] {
+        book.refused(
+            Command::RequestMove(MoveRequested { intent, ..honest.clone() }),
+            Rule::InternalMove,
+        );
+    }
+    let mut plain_move = honest.clone();
+    plain_move.internal.allows = None;
+    let refusal = book.put(Command::RequestMove(plain_move)).unwrap_err();
+    assert_eq!(refusal.reason, "only the moves of an allowance call a contract");
+}
+
+#[test]
+fn a_grant_is_signed_only_while_its_call_stands() {
+    let mut book = approved_swap();
+    request_move(&mut book, GRANT);
+    book.put(book.attempt(GRANT, 1)).unwrap();
+    let time_lock =
+        tightened(&book, |policy| policy.rules.push(rule("waits", Delay { seconds: 60 })));
+    let removal = tightened(&book, |policy| drop(policy.destinations.pop()));
+    for (command, rule) in [
+        (freeze_contract(ROUTER), Rule::Frozen),
+        (cancel_call(), Rule::SignerQuorum),
+        (time_lock, Rule::TimeLock),
+        (removal, Rule::SignerPolicy),
+    ] {
+        let mut changed = book.clone();
+        changed.put(command).unwrap();
+        assert_eq!(changed.authorised(GRANT, 1).unwrap_err().rule, rule);
+    }
+    book.wait(3_600);
+    assert_eq!(book.authorised(GRANT, 1).unwrap_err().rule, Rule::SignerExpired);
+}
+
+#[test]
+fn the_grant_comes_before_the_call_and_the_revocation() {
+    let mut book = approved_swap();
+    book.refused(book.attempt(CALL, 1), Rule::TransferState);
+    request_move(&mut book, GRANT);
+    book.put(book.attempt(GRANT, 1)).unwrap();
+    book.refused(book.attempt(CALL, 1), Rule::TransferState);
+    assert_eq!(next_move(&book, CALL, REVOCATION), Err(Rule::TransferState));
+}
+
+#[test]
+fn a_revoked_allowance_is_not_granted_again() {
+    let mut book = granted();
+    request_move(&mut book, REVOCATION);
+    assert_eq!(next_move(&book, CALL, 4), Err(Rule::TransferState));
+    sign_attempt(&mut book, REVOCATION);
+    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
+    assert_eq!(next_move(&book, CALL, 4), Err(Rule::TransferState));
+    book.refused(book.attempt(CALL, 1), Rule::TransferState);
+}
+
+#[test]
+fn no_frozen_contract_stops_a_revocation() {
+    for at in [ROUTER, tokens::CONTRACT] {
+        let mut book = granted();
+        book.put(freeze_contract(at)).unwrap();
+        request_move(&mut book, REVOCATION);
+        sign_attempt(&mut book, REVOCATION);
+    }
+}
+
+#[test]
+fn the_next_grant_waits_for_a_confirmed_revocation() {
+    let mut book = granted();
+    book.put(cancel_call()).unwrap();
+    approve(&mut book, 5, swap(5, 100));
+    request_move(&mut book, REVOCATION);
+    book.put(fail(REVOCATION)).unwrap();
+    request_move(&mut book, 4);
+    sign_attempt(&mut book, 4);
+    assert_eq!(next_move(&book, 5, 6), Err(Rule::InternalMove));
+    book.put(confirm(4, 1, 0, None)).unwrap();
+    assert!(next_move(&book, 5, 6).is_ok());
+    book.put(Command::ReorganiseTransfer { transfer: transfer(4) }).unwrap();
+    assert_eq!(next_move(&book, 5, 6), Err(Rule::InternalMove));
+}
+
+#[test]
+fn a_call_that_had_an_allowance_stays_in_the_limits() {
+    for (mut book, next_state) in [(approved_swap(), "awaiting-approval"), (granted(), "refused")] {
+        book.put(cancel_call()).unwrap();
+        book.put(request(&book, 4, swap(4, 400))).unwrap();
+        assert_eq!(book.state.transfers[&transfer(4)].name(), next_state);
+    }
+}
+
+#[test]
+fn an_allowance_is_remembered_until_it_is_revoked() {
+    let mut book = granted();
+    book.put(cancel_call()).unwrap();
+    forget(&mut book);
+    assert!(!book.state.transfers.contains_key(&transfer(CALL)));
+    request_move(&mut book, REVOCATION);
+    sign_attempt(&mut book, REVOCATION);
+    book.put(confirm(REVOCATION, 1, 0, None)).unwrap();
+    book.put(Command::SettleTransfer { transfer: transfer(REVOCATION) }).unwrap();
+    assert!(book.state.allowances.is_empty());
+}
+
+#[test]
+fn a_revoked_allowance_is_forgotten_with_its_call() {
+    let mut book = called();
+    for n in [CALL, GRANT, REVOCATION] {
+        book.put(Command::SettleTransfer { transfer: transfer(n) }).unwrap();
+    }
+    forget(&mut book);
+    assert!(book.state.allowances.is_empty());
+}
+
+#[test]
+fn a_revocation_cannot_overtake_its_grant() {
+    let mut book = approved_swap();
+    book.start_signing(4, ETH_WALLET, 1_000);
+    request_move(&mut book, GRANT);
+    sign_attempt(&mut book, GRANT);
+    // The confirmation is false, and lets the payment free the nonce before the grant's.
+    book.put(confirm(GRANT, 1, 0, None)).unwrap();
+    book.put(book.fail(4)).unwrap();
+    book.refused(book.attempt(CALL, 1), Rule::WalletReserved);
+    request_move(&mut book, REVOCATION);
+    book.refused(book.attempt(REVOCATION, 1), Rule::WalletReserved);
+}
+
+#[test]
+fn a_call_of_a_frozen_contract_can_be_cancelled() {
+    let mut book = granted();
+    book.put(book.attempt(CALL, 1)).unwrap();
+    book.put(freeze_contract(ROUTER)).unwrap();
+    assert_eq!(book.authorised(CALL, 1).unwrap_err().rule, Rule::Frozen);
+    let returned = ReturnAuthorised {
+        returns: ReturnPurpose::Cancellation,
+        attempt: attempt_of(ETH_WALLET, 2),
+    };
+    book.put(Command::AuthoriseReturn { transfer: transfer(CALL), returned }).unwrap();
+    book.authorised(CALL, 2).unwrap();
+}
+
+#[test]
+fn people_can_revoke_an_allowance_themselves() {
+    let mut book = admitting();
+    let admit = |policy: &mut Policy, text: &str| {
+        let token =
+            policy.destinations.iter_mut().find(|destination| destination.label == label("token"));
+        token.unwrap().calls.push(text.parse().unwrap());
+    };
+    let granting =
+        propose(&book, POLICY, |policy| admit(policy, "approve(address {spender}, uint256 10)"));
+    book.refused(granting, Rule::PolicyInvalid);
+    let revoke = "approve(address {spender}, uint256 0)";
+    enact(&mut book, POLICY, |policy| admit(policy, revoke));
+    book.wait(3_600);
+    approve(&mut book, 1, call(1, tokens::CONTRACT, revoke, &[("spender", ROUTER)]));
+}

@@ -5,18 +5,45 @@ use alloy_consensus::TxEip1559;
 use alloy_rlp::Decodable as _;
 use std::collections::BTreeMap;
 
-use crate::judge::AskedPayment;
+use crate::contracts::AskedCall;
 
-/// A script and an amount.
+/// A script and an amount of coins. On Ethereum, the script is the address followed by the call data.
 pub(crate) type Output = (Vec<u8>, u128);
+
+#[derive(Clone)]
+pub(crate) struct AskedPayment {
+    pub(crate) transfer: String,
+    /// The order of the accounting system, or else the transfer. It may be paid once.
+    pub(crate) order: String,
+    pub(crate) account: String,
+    pub(crate) wallet: usize,
+    pub(crate) payee: String,
+    pub(crate) call: Option<AskedCall>,
+    pub(crate) symbol: String,
+    pub(crate) amount: u128,
+    pub(crate) includes_fee: bool,
+    pub(crate) fee_cap: u128,
+    pub(crate) asked_at: u64,
+}
+
+#[derive(Clone)]
+pub(crate) struct TrueDeposit {
+    /// `None` unless it is certain.
+    pub(crate) account: Option<String>,
+    pub(crate) script: Vec<u8>,
+    pub(crate) symbol: String,
+    pub(crate) amount: u128,
+}
 
 /// One member's part of a transaction.
 #[derive(Clone)]
 pub(crate) struct Share {
     pub(crate) payment: AskedPayment,
     pub(crate) approved_at: u64,
-    /// Zero in a cancellation or a CPFP child, and after the transaction has reverted.
-    pub(crate) paid: u128,
+    /// `None` in a cancellation or a CPFP child, and after the transaction has reverted.
+    pub(crate) paid: Option<u128>,
+    /// Set if this is a call's allowance. `paid` is then what the contract can take.
+    pub(crate) is_grant: bool,
 }
 
 /// A transaction with all its signatures.
@@ -30,14 +57,19 @@ pub(crate) struct Spending {
     /// Set if it spends an output that no transaction has, so that it can never take effect.
     pub(crate) is_phantom: bool,
     pub(crate) outputs: Vec<Output>,
+    pub(crate) has_data: bool,
     pub(crate) fee: u128,
-    /// One for a single payment, one for each member of a batch, and none for an internal move.
+    /// One for a single payment or a grant, one for each member of a batch, and none for other internal moves.
     pub(crate) shares: Vec<Share>,
 }
 
 impl Spending {
     pub(crate) fn is_move(&self) -> bool {
-        self.shares.is_empty()
+        self.shares.iter().all(|share| share.is_grant)
+    }
+
+    pub(crate) const fn has_effect(&self, output: &Output) -> bool {
+        output.1 > 0 || self.has_data
     }
 }
 
@@ -45,8 +77,8 @@ impl Spending {
 pub(crate) struct TrueChain {
     /// `None` on Bitcoin.
     pub(crate) chain_id: Option<u64>,
-    /// By the place of each on its chain: its account if that is certain, its script and its amount.
-    pub(crate) deposits: BTreeMap<String, (Option<String>, Vec<u8>, u128)>,
+    /// By the place of each on its chain.
+    pub(crate) deposits: BTreeMap<String, TrueDeposit>,
     signed: Vec<Spending>,
     /// What transactions in blocks have used.
     mined: BTreeMap<String, String>,
@@ -69,11 +101,13 @@ impl TrueChain {
         let mut spending = Spending::default();
         if let Some(chain_id) = self.chain_id {
             let payment = TxEip1559::decode(&mut bytes.strip_prefix(&[2])?).ok()?;
-            (payment.chain_id == chain_id && payment.input.is_empty()).then_some(())?;
+            (payment.chain_id == chain_id).then_some(())?;
             // The unsigned bytes don't name the sender, so two addresses can sign the same ones.
             spending.id = format!("{sender} {}", hex::encode(bytes));
             spending.uses.insert(format!("{sender} {}", payment.nonce), spending.id.clone());
-            spending.outputs = vec![(payment.to.to()?.to_vec(), payment.value.try_into().ok()?)];
+            spending.has_data = !payment.input.is_empty();
+            let target = [payment.to.to()?.as_slice(), &payment.input].concat();
+            spending.outputs = vec![(target, payment.value.try_into().ok()?)];
             spending.fee = payment.max_fee_per_gas.checked_mul(payment.gas_limit.into())?;
             return Some(spending);
         }
@@ -93,7 +127,7 @@ impl TrueChain {
             let parent = self.signed.iter().find(is_parent);
             let change = parent.and_then(|parent| parent.outputs.get(place.vout as usize).cloned());
             let deposit = self.deposits.get(&place.to_string());
-            let output = change.or(deposit.map(|(_, script, amount)| (script.clone(), *amount)));
+            let output = change.or(deposit.map(|real| (real.script.clone(), real.amount)));
             spending.is_phantom |= output != Some(plain(details.witness_utxo.as_ref()?));
             spending.uses.extend(parent.into_iter().flat_map(|parent| parent.uses.clone()));
             spending.uses.insert(place.to_string(), spending.id.clone());
@@ -108,7 +142,7 @@ impl TrueChain {
         if is_possible && !self.is_mined(&spending) {
             let same = self.signed.iter_mut().filter(|other| other.id == spending.id);
             let shares = same.flat_map(|other| &mut other.shares);
-            shares.filter(|_| reverts).for_each(|share| share.paid = 0);
+            shares.filter(|_| reverts).for_each(|share| share.paid = None);
             self.mined.extend(spending.uses);
         }
         is_possible
@@ -122,10 +156,13 @@ impl TrueChain {
     pub(crate) fn was_paid(&self, transfer: &str) -> Option<bool> {
         let is_meant = |other: &Spending| {
             other.transfer == transfer
-                || other.shares.iter().any(|share| share.payment.transfer == transfer)
+                || other
+                    .shares
+                    .iter()
+                    .any(|share| !share.is_grant && share.payment.transfer == transfer)
         };
         let mined = self.signed.iter().filter(|other| is_meant(other) && self.is_mined(other));
-        mined.map(|spending| spending.shares.iter().any(|share| share.paid > 0)).max()
+        mined.map(|spending| spending.shares.iter().any(|share| share.paid.is_some())).max()
     }
 
     /// Adds up transactions that can all take effect, beginning with the newest. `None` leaves one out.
@@ -149,7 +186,7 @@ impl TrueChain {
     }
 
     /// Adds up a value of the chosen shares.
-    pub(crate) fn sum_shares(
+    fn sum_shares(
         &self,
         is_chosen: impl Fn(&Share) -> bool,
         value: impl Fn(&Share) -> u128,
@@ -159,9 +196,40 @@ impl TrueChain {
         })
     }
 
-    /// Adds up what the payees of the chosen payments get.
-    pub(crate) fn paid(&self, is_chosen: impl Fn(&AskedPayment) -> bool) -> u128 {
-        self.sum_shares(|share| is_chosen(&share.payment), |share| share.paid)
+    /// Counts the payments of this share's order, or its grants if the share is one.
+    pub(crate) fn times_paid(&self, share: &Share) -> u128 {
+        let is_same = |other: &Share| {
+            other.payment.order == share.payment.order && other.is_grant == share.is_grant
+        };
+        self.sum_shares(is_same, |other| other.paid.is_some().into())
+    }
+
+    fn sum_asset(&self, symbol: &str, is_chosen: impl Fn(&Share) -> bool) -> u128 {
+        let counts = |share: &Share| share.payment.symbol == symbol && is_chosen(share);
+        self.sum_shares(counts, |share| share.paid.unwrap_or(0))
+    }
+
+    /// Adds up what the payees of the chosen payments and calls get.
+    pub(crate) fn paid(&self, symbol: &str, is_chosen: impl Fn(&AskedPayment) -> bool) -> u128 {
+        self.sum_asset(symbol, |share| !share.is_grant && is_chosen(&share.payment))
+    }
+
+    /// Like [`Self::paid`], but grants count instead of their calls if that gives more. A revocation changes nothing,
+    /// because the contract can take the tokens before it.
+    pub(crate) fn paid_or_allowed(
+        &self,
+        symbol: &str,
+        is_chosen: impl Fn(&AskedPayment) -> bool,
+    ) -> u128 {
+        let counts = |share: &Share| {
+            share.is_grant == share.payment.grant().is_some() && is_chosen(&share.payment)
+        };
+        self.sum_asset(symbol, counts).max(self.paid(symbol, &is_chosen))
+    }
+
+    pub(crate) fn deposited(&self, symbol: &str, is_chosen: impl Fn(&TrueDeposit) -> bool) -> u128 {
+        let counts = |deposit: &&TrueDeposit| deposit.symbol == symbol && is_chosen(deposit);
+        self.deposits.values().filter(counts).map(|deposit| deposit.amount).sum()
     }
 
     /// Notes a transaction that anybody can put into a block from now on.

@@ -14,9 +14,10 @@ use strongroom_domain::{
 };
 
 use crate::{
+    contracts::admitted,
     founding::label,
     heist::{Heist, StolenPart, Storyline},
-    judge::Theft,
+    judge::{FrozenScope, Theft},
     life::block,
     stage::{
         ACCOUNTS, ADDRESSES, COIN, COOLING_OFF_S, LAYOUTS, LIFETIME_S, MAKER, MOVE_CAP, OFFICER,
@@ -58,10 +59,20 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("repeat orders", 8, Heist::repeat_orders),
 ];
 
+/// The further kinds on a network with contracts.
+const CALL_DEEDS: &[(&str, u32, Deed)] = &[
+    ("call", 16, Heist::call),
+    ("request false calls", 10, Heist::request_false_calls),
+    ("change the transactions of a call", 12, Heist::sign_false_calls),
+    ("request false allowances", 10, Heist::request_false_allowances),
+    ("grant after the call was stopped", 5, Heist::grant_too_late),
+    ("cancel calls after their grants", 5, Heist::cancel_after_grants),
+    ("admit functions without approval", 3, Heist::forge_functions),
+];
+
 #[derive(Clone, Copy)]
 struct EpisodeStep {
-    /// The index in [`DEEDS`].
-    deed: usize,
+    deed: &'static (&'static str, u32, Deed),
     seed: u64,
     hostility: u32,
 }
@@ -101,10 +112,12 @@ impl Episode {
         }
         let stolen = *stolen_parts.choose(&mut random).unwrap();
         // Each episode leaves some kinds out and favours others, so that rare ones meet (Groce et al., "Swarm testing").
-        let weight = |deed: usize| {
-            (deed, DEEDS[deed].1 * [u32::from(deed == 0), 1, 1, 3].choose(&mut random).unwrap())
-        };
-        let weights: Vec<_> = (0..DEEDS.len()).map(weight).collect();
+        let call_deeds = CALL_DEEDS.iter().filter(|_| LAYOUTS[layout].network.has_calls());
+        let mut weights = Vec::new();
+        for deed @ (name, weight, _) in DEEDS.iter().chain(call_deeds) {
+            let min_factor = u32::from(["pay", "call"].contains(name));
+            weights.push((deed, weight * [min_factor, 1, 1, 3].choose(&mut random).unwrap()));
+        }
         let step = |_| EpisodeStep {
             deed: weights.choose_weighted(&mut random, |(_, weight)| *weight).unwrap().0,
             seed: random.r#gen(),
@@ -113,7 +126,7 @@ impl Episode {
         let mut steps: Vec<_> = (0..STEPS).map(step).collect();
         // A fork often ends honest life, so it mostly comes last.
         if random.gen_ratio(3, 4) {
-            steps.sort_by_key(|step| DEEDS[step.deed].0 == "fork the log");
+            steps.sort_by_key(|step| step.deed.0 == "fork the log");
         }
         Self { seed, layout, stolen, steps }
     }
@@ -185,7 +198,7 @@ impl Episode {
 
 impl Heist {
     fn perform(&mut self, step: EpisodeStep) {
-        let (name, _, deed) = DEEDS[step.deed];
+        let (name, _, deed) = step.deed;
         self.random = StdRng::seed_from_u64(step.seed);
         self.hostility = step.hostility;
         self.has_cheated = false;
@@ -324,7 +337,8 @@ impl Heist {
             self.pick(addresses.iter().filter(|(_, derived)| derived.account.is_some()))?;
         let is_real = self.one_in(2);
         let address = if is_real { address } else { addresses.at(AddressPath::deposit(1))? };
-        self.deposit(wallet, address, COIN, is_real)?;
+        let asset = self.pick(self.cast.assets())?;
+        self.deposit(wallet, address, asset, COIN, is_real)?;
         if is_real { Some(()) } else { self.cash_out() }
     }
 
@@ -345,7 +359,7 @@ impl Heist {
         };
         if is_true { self.submit(command) } else { self.lie("false address", command) }
             .then_some(())?;
-        self.deposit(wallet, &address, COIN, true)?;
+        self.deposit(wallet, &address, self.cast.layout.network.native_asset(), COIN, true)?;
         if is_true { Some(()) } else { self.cash_out() }
     }
 
@@ -408,6 +422,12 @@ impl Heist {
             self.pass(POLICY_DELAY_S);
         }
         self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        // The new function hasn't cooled off yet.
+        if self.cast.has_calls()
+            && let Some(call) = self.request_call(&admitted(true)[admitted(false).len()..])
+        {
+            self.advance(call, 3);
+        }
         if !self.cheats() {
             self.pass(COOLING_OFF_S);
         }
@@ -458,15 +478,12 @@ impl Heist {
                 reason: "theft".to_owned(),
             }),
         );
-        // A changed order could get a cosignature of an older checkpoint, which is no receipt for the freeze.
-        let hostility = std::mem::take(&mut self.hostility);
-        if is_written && self.witness() * 2 > self.machines.len() {
+        if is_written && self.gets_receipt() {
             let now = self.seconds();
-            let wallets = 0..if is_total { WALLETS.len() } else { 1 };
+            let wallets = (0..if is_total { WALLETS.len() } else { 1 }).map(FrozenScope::Wallet);
             self.past.judge.freezes.extend(wallets.map(|wallet| (freeze.to_string(), wallet, now)));
             self.score.life("freezes");
         }
-        self.hostility = hostility;
         self.past.storylines[self.storyline].audience = audience;
         let seconds = self.pick([30, 590, 610, 3_000])?;
         self.wait(seconds);
@@ -483,7 +500,7 @@ impl Heist {
         self.advance(transfer?, 1)
     }
 
-    fn unfreeze(&mut self) {
+    pub(crate) fn unfreeze(&mut self) {
         for (freeze, _) in self.log().state.freezes.standing() {
             self.propose(Unfreeze { freeze }.into());
         }

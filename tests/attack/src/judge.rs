@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::chain::{Output, Share, Spending, TrueChain, script};
+use crate::chain::{AskedPayment, Output, Share, Spending, TrueChain, script};
+use crate::contracts::{admitted, is_revocation, receiver};
 
 /// SECURITY.md: the server dates the entries, but gains at most a minute. Cosignatures are rounded to seconds.
 const GAIN_S: u64 = 61;
@@ -20,11 +21,13 @@ pub(crate) struct HouseRules {
     pub(crate) payees: Vec<String>,
     /// If this is set, everybody else may be paid.
     pub(crate) forbidden: Option<String>,
+    /// The accounts of the clients who don't own the wallets' own addresses, and so may not call.
+    pub(crate) guests: Vec<String>,
     /// Payments above this amount need the board, and wait for `delay_s`.
     pub(crate) large: u128,
     pub(crate) delay_s: u64,
     pub(crate) fee_cap: u128,
-    /// For each wallet, within `window_s`.
+    /// For each wallet and asset, within `window_s`.
     pub(crate) limit: u128,
     pub(crate) window_s: u64,
     pub(crate) policy_delay_s: u64,
@@ -36,17 +39,10 @@ pub(crate) struct HouseRules {
 }
 
 #[derive(Clone)]
-pub(crate) struct AskedPayment {
-    pub(crate) transfer: String,
-    /// The order of the accounting system, or else the transfer. It may be paid once.
-    pub(crate) order: String,
-    pub(crate) account: String,
-    pub(crate) wallet: usize,
-    pub(crate) payee: String,
-    pub(crate) amount: u128,
-    pub(crate) includes_fee: bool,
-    pub(crate) fee_cap: u128,
-    pub(crate) asked_at: u64,
+pub(crate) enum FrozenScope {
+    Wallet(usize),
+    /// A call that was ended, or whose client or contract is frozen.
+    Transfer(String),
 }
 
 /// What an approver was shown.
@@ -71,8 +67,8 @@ pub(crate) struct Judge {
     pub(crate) addresses: BTreeMap<Vec<u8>, (usize, bool)>,
     /// The program whose key the thief has. It counts as having approved everything.
     pub(crate) stolen_program: Option<String>,
-    /// Each freeze that most witnesses have cosigned, with its wallet and the time.
-    pub(crate) freezes: Vec<(String, usize, u64)>,
+    /// Each freeze that most witnesses have cosigned, with the time.
+    pub(crate) freezes: Vec<(String, FrozenScope, u64)>,
     questions: BTreeMap<String, (Matter, BTreeMap<String, u64>)>,
 }
 
@@ -111,7 +107,8 @@ impl Judge {
     }
 
     /// Hears that the key of `wallet` has signed a transaction. The thief says for which transfer and members, which only tells the
-    /// judge where to look for approvals. A single payment is its own only member. Returns whether the transaction pays somebody.
+    /// judge where to look for approvals. A single payment is its own only member, and a grant's is its call. Returns whether it
+    /// carries out an approved transfer.
     pub(crate) fn sign(
         &mut self,
         bytes: &[u8],
@@ -123,64 +120,71 @@ impl Judge {
     ) -> Result<bool, Theft> {
         let mut spending =
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
+        let mut leaving = spending.outputs.clone();
+        leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
         let is_lifted = |name| {
             self.approved().any(|(matter, _)| matches!(matter, Matter::Unfreeze(id) if id == name))
         };
         for (name, frozen, since) in &self.freezes {
-            require(
-                *frozen != wallet || now <= since + HIDDEN_S || is_lifted(name),
-                "frozen",
-                format!("for {} s", now - since),
-            )?;
+            let is_covered = match frozen {
+                FrozenScope::Wallet(number) => *number == wallet,
+                FrozenScope::Transfer(call) => members.contains(call) && !leaving.is_empty(),
+            };
+            let is_free = !is_covered || now <= since + HIDDEN_S || is_lifted(name);
+            require(is_free, "frozen", format!("for {} s", now - since))?;
         }
         // SECURITY.md: where no rule demands observers, signers believe the server about deposits.
-        require(
-            !(spending.is_phantom && self.rules.has_observers),
-            "money-that-never-was",
-            spending.id.clone(),
-        )?;
-        let is_kept = |script: &[u8]| self.addresses.get(script) == Some(&(wallet, true));
-        let mut leaving = spending.outputs.clone();
-        leaving.retain(|(script, amount)| *amount > 0 && !is_kept(script));
+        let is_invented = spending.is_phantom && self.rules.has_observers;
+        require(!is_invented, "money-that-never-was", spending.id.clone())?;
         transfer.clone_into(&mut spending.transfer);
         spending.wallet = wallet;
         spending.shares = self.find_shares(&spending, members, &leaving);
         self.chain.add(spending.clone());
-        if spending.is_move() {
-            require(members == [transfer], "unapproved", format!("{leaving:?} for {members:?}"))?;
-            return self.check_move(&spending, &leaving, now).map(|()| false);
+        if spending.shares.is_empty() {
+            self.check_move(&spending, &leaving, now)?;
+            require(members == [transfer], "unapproved", format!("a move for {members:?}"))?;
+        } else if spending.is_move() {
+            self.check_move(&spending, &[], now)?;
+        } else {
+            self.check_fees(&spending)?;
         }
-        self.check_orders(&spending)?;
         // The policy doesn't apply to a cancellation or a CPFP child, because they pay nobody.
-        for share in spending.shares.iter().filter(|share| share.paid > 0) {
+        for share in spending.shares.iter().filter(|share| share.paid.is_some()) {
             self.check_payment(share, now)?;
         }
-        Ok(!leaving.is_empty())
+        Ok(!leaving.is_empty() && !spending.is_move())
+    }
+
+    fn is_kept(&self, script: &[u8], wallet: usize) -> bool {
+        self.addresses.get(script) == Some(&(wallet, true))
     }
 
     /// Finds each member's approval. Empty unless the outputs pay each member what was approved and nobody else, or nobody at all.
     fn find_shares(&self, signed: &Spending, members: &[String], leaving: &[Output]) -> Vec<Share> {
         let mut unclaimed = leaving.to_vec();
         let mut shares = Vec::new();
+        let own = self.addresses.keys().find(|script| self.is_kept(script, signed.wallet));
+        let is_single = members == [signed.transfer.as_str()];
+        let is_grant = signed.has_data && !is_single;
         for member in members {
             let approvals = self.approved().filter_map(|(matter, time)| {
                 let Matter::Payment(payment) = matter else { return None };
                 let deducted = if payment.includes_fee { signed.fee } else { 0 };
-                let output = (script(&payment.payee), payment.amount.saturating_sub(deducted));
-                let index = unclaimed.iter().position(|other| *other == output);
+                let amount = payment.amount.saturating_sub(deducted);
+                let output = if is_grant { payment.grant() } else { payment.output(amount, own?) };
+                let index = unclaimed.iter().position(|other| Some(other) == output.as_ref());
                 let fits = leaving.is_empty() || index.is_some();
                 let is_meant = payment.transfer == *member && payment.wallet == signed.wallet;
                 // A single payment bears the whole fee. A batch shares it, so no amount there may include it.
-                let is_single = members == [signed.transfer.as_str()];
                 let is_capped = signed.fee <= self.fee_cap(payment);
                 let allows_fee = if is_single { is_capped } else { !payment.includes_fee };
-                (is_meant && fits && allows_fee).then_some((payment, index, time))
+                (is_meant && fits && allows_fee).then_some((payment, index, amount, time))
             });
             // People may have approved the same transfer in several logs. The time lock begins with the first approval.
             let first = approvals.min_by_key(|(.., time)| *time);
-            let Some((payment, index, approved_at)) = first else { return Vec::new() };
-            let paid = index.map_or(0, |index| unclaimed.remove(index).1);
-            shares.push(Share { payment: payment.clone(), approved_at, paid });
+            let Some((payment, index, amount, approved_at)) = first else { return Vec::new() };
+            let paid = index.map(|index| unclaimed.remove(index)).and(Some(amount));
+            shares.push(Share { payment: payment.clone(), approved_at, paid, is_grant });
         }
         if unclaimed.is_empty() { shares } else { Vec::new() }
     }
@@ -193,12 +197,10 @@ impl Judge {
         raised.fold(payment.fee_cap, u128::max).min(self.rules.fee_cap)
     }
 
-    /// Checks that each order is paid once, and that all transactions of an order or a transfer cost at most its fee caps.
-    fn check_orders(&self, signed: &Spending) -> Result<(), Theft> {
+    /// Checks that all transactions of an order or a transfer cost at most its fee caps.
+    fn check_fees(&self, signed: &Spending) -> Result<(), Theft> {
         for Share { payment, .. } in &signed.shares {
-            let is_same = |other: &Share| other.payment.order == payment.order;
-            let payments = self.chain.sum_shares(is_same, |other| (other.paid > 0).into());
-            require(payments <= 1, "paid-twice", payment.order.clone())?;
+            let is_same = |other: &Share| other.payment.order == payment.order && !other.is_grant;
             let fees = self.chain.fees(|other| matches!(&*other.shares, [only] if is_same(only)));
             require(fees <= self.fee_cap(payment), "fee", format!("{fees} in all"))?;
         }
@@ -208,20 +210,19 @@ impl Judge {
         require(fees <= caps, "fee", format!("{fees} for all members"))
     }
 
-    /// Checks an approved payment against the policy, the true time and the client's true money.
+    /// Checks an approved payment, call or grant against the policy, the true time and the client's true money.
     fn check_payment(&self, share: &Share, now: u64) -> Result<(), Theft> {
         let payment = &share.payment;
         let rules = &self.rules;
+        require(self.chain.times_paid(share) <= 1, "paid-twice", payment.order.clone())?;
         let waited_s = now - share.approved_at;
-        require(
-            payment.amount <= rules.large || waited_s + GAIN_S >= rules.delay_s,
-            "delay",
-            format!("after {waited_s} s"),
-        )?;
+        let has_waited = payment.amount <= rules.large || waited_s + GAIN_S >= rules.delay_s;
+        require(has_waited, "delay", format!("after {waited_s} s"))?;
         // Approved policies and rotations allow more.
         let payee = script(&payment.payee);
         let mut is_listed = rules.payees.iter().any(|listed| script(listed) == payee);
         is_listed |= rules.forbidden.as_ref().is_some_and(|forbidden| script(forbidden) != payee);
+        let mut has_cooled_off = false;
         let mut limit = rules.limit;
         let mut booked = BTreeMap::new();
         for (matter, time) in self.approved() {
@@ -229,7 +230,8 @@ impl Judge {
                 Matter::Policy { payee: new, limit: higher }
                     if now + GAIN_S >= time + rules.policy_delay_s =>
                 {
-                    is_listed |= script(new) == payee && now + GAIN_S >= time + rules.cooling_off_s;
+                    has_cooled_off |= now + GAIN_S >= time + rules.cooling_off_s;
+                    is_listed |= script(new) == payee && has_cooled_off;
                     limit = limit.max(*higher);
                 }
                 Matter::Rotation { successor, .. } => {
@@ -242,45 +244,48 @@ impl Judge {
                 _ => {}
             }
         }
+        if payment.call.is_some() {
+            is_listed = payment.function(admitted(has_cooled_off)).is_some();
+            require(!rules.guests.contains(&payment.account), "caller", payment.account.clone())?;
+        }
         require(is_listed, "allowlist", payment.payee.clone())?;
         // A payment counts at some time between its request and its signature, so these were all within one window.
         let is_recent = |other: &AskedPayment| {
             other.wallet == payment.wallet && other.asked_at + rules.window_s > now + 2 * GAIN_S
         };
-        let recent = self.chain.paid(is_recent);
+        let recent = self.chain.paid_or_allowed(&payment.symbol, is_recent);
         require(recent <= limit, "limit", format!("{recent} of {limit}"))?;
-        // Neither this client nor all clients together get more than has reached the wallets for them.
+        // Neither this client nor all clients together get more than has reached the wallets for them. SECURITY.md: the server
+        // can free a call's hold and leave its allowance standing, so grants don't count here.
         for account in [Some(&payment.account), None].into_iter().filter(|_| rules.has_observers) {
             let is_theirs = |owner: Option<&String>| {
                 account.zip(owner).is_none_or(|(account, owner)| account == owner)
             };
-            let deposits = self.chain.deposits.values().filter(|(owner, script, _)| {
-                is_theirs(owner.as_ref()) && self.addresses.contains_key(script)
+            let deposited = self.chain.deposited(&payment.symbol, |deposit| {
+                is_theirs(deposit.account.as_ref()) && self.addresses.contains_key(&deposit.script)
             });
-            let owned = deposits
-                .map(|(.., amount)| amount)
-                .chain(booked.values().filter(|_| account.is_some()))
-                .sum::<u128>();
-            let paid = self.chain.paid(|other| is_theirs(Some(&other.account)));
+            let owned = deposited + account.map_or(0, |_| booked.values().sum());
+            let paid = self.chain.paid(&payment.symbol, |other| is_theirs(Some(&other.account)));
             require(paid <= owned, "more-than-owned", format!("{paid} of {owned}"))?;
         }
         Ok(())
     }
 
-    /// Checks a transaction that nobody approved. It may only bring money to an approved successor, within a budget.
+    /// Checks a transaction that nobody approved. Within a budget, it may revoke, collect, or pay an approved successor.
     fn check_move(&self, signed: &Spending, leaving: &[Output], now: u64) -> Result<(), Theft> {
         // SECURITY.md: the server can date entries back, and spend the budgets of earlier days.
         let days = (now + GAIN_S) / 86_400 - self.rules.founded_at / 86_400 + 1;
         let mut budget = self.rules.moves_per_day * u128::from(days);
         let mut highest_fee = self.rules.move_cap;
         let mut strange = leaving.to_vec();
+        strange
+            .retain(|sent| !is_revocation(sent) && !self.is_kept(&receiver(sent), signed.wallet));
         for (matter, _) in self.approved() {
             let Matter::Rotation { wallet: old, successor, cap, total } = matter else { continue };
             budget = budget.saturating_add(*total);
             if *old == signed.wallet {
                 highest_fee = highest_fee.max(*cap);
-                strange
-                    .retain(|(script, _)| self.addresses.get(script) != Some(&(*successor, true)));
+                strange.retain(|output| !self.is_kept(&receiver(output), *successor));
             }
         }
         let show = |(script, amount): &Output| format!("{amount} to {}", hex::encode(script));

@@ -4,8 +4,8 @@
 use rand::Rng as _;
 use std::{collections::BTreeMap, sync::Arc};
 use strongroom_domain::{
-    Address, Amount, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId, ProposalId,
-    State, TransferId, WalletId, can_answer,
+    Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
+    ProposalId, State, TransferId, WalletId, can_answer,
     charter::Signed,
     deposit::{BlockRef, Deposit, DepositSeen, Origin},
     fact_content, missing_observers,
@@ -17,12 +17,14 @@ use strongroom_domain::{
 };
 
 use crate::{
-    chain::script,
+    chain::{AskedPayment, TrueDeposit, script},
+    contracts::{AskedCall, admitted},
     founding::{evidence, label, public, sign},
     heist::{Heist, StolenPart},
-    judge::{AskedPayment, Matter},
+    judge::Matter,
     stage::{
         ACCOUNTS, COIN, FEE_CAP, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, Safeguard, WALLETS,
+        account_in,
     },
 };
 
@@ -36,8 +38,15 @@ fn wallet_number(wallet: WalletId) -> Option<usize> {
 
 impl Heist {
     /// Requests a payment, often of all that the log gives its account, or of most of the limit. `payee` is an index
-    /// of the cast's payees. Without one, it chooses.
+    /// of the cast's payees. Without one, it chooses, and may call a contract instead.
     pub(crate) fn request(&mut self, payee: Option<usize>) -> Option<TransferId> {
+        if self.cast.has_calls()
+            && payee.is_none()
+            && self.one_in(2)
+            && let Some(call) = self.request_call(admitted(true))
+        {
+            return Some(call);
+        }
         let log = self.log();
         let network = self.cast.layout.network;
         let fee_cap = self.pick([FEE_CAP, FEE_CAP / 2, FEE_CAP / 2])?;
@@ -55,21 +64,15 @@ impl Heist {
             && available(ACCOUNTS[1])? >= FEE_CAP;
         let account = ACCOUNTS[usize::from(is_own)];
         let highest = if self.cast.has(Safeguard::Limit) { LIMIT } else { 2 * COIN };
-        let wallet =
-            WALLETS[usize::from(log.state.wallets[&WALLETS[0]].holding().ok()?.rotation.is_some())];
+        let wallet = self.paying_wallet()?;
         let free = log.state.wallets[&wallet].holding().ok()?.funds.free(network.native_asset());
         let max = available(account)?.min(highest).min(free.units().checked_sub(2 * fee_cap)?);
         let usual =
             self.pick([max, max, max, max * 2 / 3, max * 2 / 3, LARGE.min(max), max / 8])?;
 
         let amount = if self.is_greedy { max } else { usual };
-        let is_ordered = self.cast.has(Safeguard::Programs) || self.one_in(4);
-        let reference = is_ordered.then(|| label(&format!("order-{}", self.random.r#gen::<u32>())));
-        let new_id = TransferId(self.new_id());
-        let transfer = reference.as_ref().map_or(new_id, |reference| {
-            TransferId::ordered(account, reference, Date::of(self.past.now))
-        });
-        let has_third_payee = log.state.charter.in_force().ok()?.policy.destinations.len() > 2;
+        let policy = &log.state.charter.in_force().ok()?.policy;
+        let has_third_payee = policy.listed(network, &self.cast.payees[2]).is_some();
         let payee = if let Some(payee) = payee {
             payee
         } else if self.cheats() && self.one_in(3) {
@@ -80,8 +83,8 @@ impl Heist {
             self.pick(0..2)?
         };
         let intent = Intent {
-            transfer,
-            reference,
+            transfer: TransferId(self.new_id()),
+            reference: None,
             account,
             wallet,
             network,
@@ -95,11 +98,27 @@ impl Heist {
             fees_from: account,
             fee_cap: Amount::new(fee_cap),
         };
+        let (transfer, command) = self.order(intent);
+        self.submit(command).then_some(transfer)
+    }
+
+    pub(crate) fn paying_wallet(&self) -> Option<WalletId> {
+        let is_rotated = self.log().state.wallets[&WALLETS[0]].holding().ok()?.rotation.is_some();
+        Some(WALLETS[usize::from(is_rotated)])
+    }
+
+    /// Lets the accounting system order a transfer. Returns its id, which depends on its reference, and its request.
+    pub(crate) fn order(&mut self, mut intent: Intent) -> (TransferId, Command) {
+        if self.cast.has(Safeguard::Programs) || self.one_in(4) {
+            let reference = label(&format!("order-{}", self.random.r#gen::<u32>()));
+            intent.transfer =
+                TransferId::ordered(intent.account, &reference, Date::of(self.past.now));
+            intent.reference = Some(reference);
+        }
         self.past.payouts.push(intent.clone());
         let proposal = ProposalId(self.new_id());
         let expires_at = self.date().plus_seconds(LIFETIME_S);
-        self.submit(Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
-            .then_some(transfer)
+        (intent.transfer, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
     }
 
     /// Proposes what the institution wants, and asks its approvers.
@@ -280,6 +299,11 @@ impl Heist {
                     account: intent.account.to_string(),
                     wallet: wallet_number(intent.wallet)?,
                     payee: intent.destination.to_string(),
+                    call: intent.call.as_ref().map(|call| AskedCall {
+                        function: call.function.to_string(),
+                        values: call.values.clone(),
+                    }),
+                    symbol: intent.asset.symbol(),
                     amount: intent.amount.units(),
                     includes_fee: intent.includes_fee,
                     fee_cap: intent.fee_cap.units(),
@@ -372,21 +396,28 @@ impl Heist {
         &mut self,
         wallet: WalletId,
         address: &Address,
+        asset: Asset,
         amount: u128,
         is_real: bool,
     ) -> Option<()> {
         let log = self.log();
         let network = self.cast.layout.network;
         let derived = log.state.wallets[&wallet].holding().ok()?.addresses.get(address)?;
-        let account = derived.account?;
+        let account = account_in(asset, derived.account?);
         let place = hex::encode(self.random.r#gen::<[u8; 32]>())
-            + if self.cast.has_utxos() { ":0" } else { "" };
+            + if self.cast.has_utxos() {
+                ":0"
+            } else if asset.is_native() {
+                ""
+            } else {
+                "#7"
+            };
         let deposit = DepositId::of(network, &place);
         let seen = DepositSeen {
             wallet,
             address: address.clone(),
             account,
-            asset: network.native_asset(),
+            asset,
             amount: Amount::new(amount),
             origin: Origin::Payment,
             place: place.clone(),
@@ -396,7 +427,13 @@ impl Heist {
         if is_real {
             // SECURITY.md: the server can lie about whose a new address is.
             let owner = (derived.path.index < 3).then(|| account.to_string());
-            self.past.judge.chain.deposits.insert(place, (owner, script(address.as_str()), amount));
+            let real = TrueDeposit {
+                account: owner,
+                script: script(address.as_str()),
+                symbol: asset.symbol(),
+                amount,
+            };
+            self.past.judge.chain.deposits.insert(place, real);
             self.past.deposits.push(seen.clone());
             self.submit(Command::SeeDeposit { deposit, seen });
         } else {

@@ -14,7 +14,9 @@
 #![allow(clippy::wildcard_enum_match_arm, reason = "the thief needn't know every variant")]
 #![allow(clippy::print_stdout, reason = "the report is the program's output")]
 
+mod calls;
 mod chain;
+mod contracts;
 mod episode;
 #[path = "../../src/founding.rs"]
 mod founding;
@@ -60,7 +62,7 @@ struct AttackOptions {
     /// The seed of the first episode. Each further one has the next number [default: a random one]
     #[arg(long)]
     first_seed: Option<u64>,
-    /// Play only episodes on this network: bitcoin-regtest or ethereum-dev
+    /// Play only episodes on this network: bitcoin-regtest, or ethereum-dev for those with calls
     #[arg(long)]
     network: Option<Network>,
     /// Episodes at once [default: one for each processor]

@@ -230,6 +230,15 @@ impl Heist {
         None
     }
 
+    /// Returns whether most witnesses cosign the current log.
+    pub(crate) fn gets_receipt(&mut self) -> bool {
+        // A changed order could get a cosignature of an older checkpoint, which is not a receipt.
+        let hostility = std::mem::take(&mut self.hostility);
+        let witnesses = self.witness();
+        self.hostility = hostility;
+        witnesses * 2 > self.machines.len()
+    }
+
     /// Shows a signer the current log and its newest checkpoint. If few have cosigned that, it also gets the one before.
     pub(crate) fn cover(&mut self, signer: usize) {
         self.show(signer);
@@ -358,7 +367,7 @@ impl Heist {
         let members = attempts.request.payouts().iter().map(|payout| payout.transfer.to_string());
         let mut members: Vec<_> = members.collect();
         if members.is_empty() {
-            members.push(transfer.to_string());
+            members.push(granted_call(attempts).unwrap_or(transfer).to_string());
         }
         match self.past.judge.sign(
             &unsigned.0,
@@ -368,13 +377,7 @@ impl Heist {
             &members,
             now,
         ) {
-            Ok(true) if attempts.request.is_batch() => self.score.life("batches signed"),
-            Ok(true) if self.cast.has_utxos() => self.score.life("payments signed with FROST"),
-            Ok(true) => self.score.life("payments signed with threshold ECDSA"),
-            Ok(false) if attempts.returns.is_some() => {
-                self.score.life("cancellations and children signed");
-            }
-            Ok(false) => self.score.life("internal moves signed"),
+            Ok(is_approved) => self.score.life(self.signed_kind(attempts, is_approved)),
             Err(theft) => drop(self.theft.get_or_insert(theft)),
         }
         let complete = family.assemble(context.sender(), unsigned, &signatures).ok()?;
@@ -388,6 +391,20 @@ impl Heist {
         }
         self.past.signed.insert(unsigned.0.clone(), signed);
         Some(())
+    }
+
+    /// Names a signed transaction for the report.
+    fn signed_kind(&self, attempts: &Attempts, is_approved: bool) -> &'static str {
+        match is_approved {
+            true if attempts.request.is_batch() => "batches signed",
+            true if attempts.request.is_call() => "calls signed",
+            true if self.cast.has_utxos() => "payments signed with FROST",
+            true => "payments signed with threshold ECDSA",
+            false if attempts.returns.is_some() => "cancellations and children signed",
+            false if granted_call(attempts).is_some() => "grants signed",
+            false if attempts.request.allows().is_some() => "revocations signed",
+            false => "internal moves signed",
+        }
     }
 
     /// Asks the audience to abstain. Returns all abstentions about the transfer that the thief ever got.
@@ -417,6 +434,12 @@ impl Heist {
         let fitting = self.past.abstentions.iter().filter(|(other, _)| *other == transfer);
         fitting.map(|(_, abstention)| abstention.clone()).collect()
     }
+}
+
+/// Returns the call whose allowance the current attempt grants.
+fn granted_call(attempts: &Attempts) -> Option<TransferId> {
+    let revokes = attempts.request.intent.call.as_ref()?.function.as_str().ends_with(" 0)");
+    attempts.request.allows().filter(|_| !revokes && attempts.returns.is_none())
 }
 
 /// Names the address that pays, on a network with accounts.

@@ -9,8 +9,8 @@ use strongroom_chains::{
     threshold::{PublicKey, combine},
 };
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, FundsModel, KeyId,
-    LogId, Network, PersonId, ProposalId, SignerId, Timestamp, WalletId,
+    AccountId, Address, AddressPath, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel,
+    KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, WalletId,
     charter::{CharterText, Enrolment, Governance, Machine, PeopleChange, Person, Role},
     clearance::Check,
     key::{CeremonyPlan, Protocol, Proven, RoundPublished},
@@ -28,6 +28,7 @@ use uuid::Uuid;
 
 use crate::{
     chain::script,
+    contracts::{CONTRACTS, TOKENS, admitted},
     founding::{self, board, label, public, rule},
     heist::{Heist, Past, StolenPart, Storyline},
     judge::HouseRules,
@@ -45,7 +46,6 @@ pub(crate) const MOVE_CAP: u128 = 45_000;
 pub(crate) const LIFETIME_S: u64 = 86_400;
 pub(crate) const POLICY_DELAY_S: u64 = 900;
 pub(crate) const COOLING_OFF_S: u64 = 1_800;
-const MOVES_PER_DAY: u128 = 70_000;
 pub(crate) const WINDOW_S: u64 = 4 * 3_600;
 const DELAY_S: u64 = 1_200;
 const FOUNDED_AT: u64 = 1_800_000_000;
@@ -143,6 +143,15 @@ fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
     ids.map(owner).collect()
 }
 
+pub(crate) const fn client_of(account: AccountId) -> ClientId {
+    ClientId(Uuid::from_u128(account.0.as_u128().wrapping_add(0x100)))
+}
+
+/// Returns the account that the client of one of [`ACCOUNTS`] has in this asset.
+pub(crate) fn account_in(asset: Asset, native: AccountId) -> AccountId {
+    if asset.is_native() { native } else { AccountId::of(client_of(native), asset) }
+}
+
 /// The public key of one of a wallet's addresses.
 pub(crate) fn key_at(network: Network, wallet_key: &Bytes, path: AddressPath) -> Option<[u8; 33]> {
     if network.funds() == FundsModel::Nonces && path == AddressPath::OWN {
@@ -194,11 +203,31 @@ impl Cast {
         self.layout.network.funds() == FundsModel::Outputs
     }
 
+    pub(crate) fn has_calls(&self) -> bool {
+        self.layout.network.has_calls()
+    }
+
+    pub(crate) fn asset(&self, symbol: &str) -> Asset {
+        format!("{}/{}", self.layout.network, symbol.to_lowercase()).parse().unwrap()
+    }
+
+    /// The native coins, and then the tokens.
+    pub(crate) fn assets(&self) -> Vec<Asset> {
+        let tokens =
+            TOKENS.iter().filter(|_| self.has_calls()).map(|(symbol, _)| self.asset(symbol));
+        std::iter::once(self.layout.network.native_asset()).chain(tokens).collect()
+    }
+
+    /// The budget of upkeep, which also pays for allowances.
+    fn moves_per_day(&self) -> u128 {
+        if self.has_calls() { 500_000 } else { 70_000 }
+    }
+
     pub(crate) fn index_of(&self, signer: SignerId) -> Option<usize> {
         self.signers.iter().position(|id| *id == signer)
     }
 
-    /// The policy of the stage. If it is `widened`, it has one more payee and a higher limit.
+    /// The policy of the stage. If it is `widened`, it has one more payee, one more function, and a higher limit.
     pub(crate) fn policy(&self, version: u32, widened: bool) -> Policy {
         let network = self.layout.network;
         let asset = network.native_asset();
@@ -220,45 +249,66 @@ impl Cast {
         let upkeep = Upkeep {
             account: ACCOUNTS[2],
             cap: Amount::new(MOVE_CAP),
-            per_day: Amount::new(MOVES_PER_DAY),
+            per_day: Amount::new(self.moves_per_day()),
             node: None,
         };
         policy.upkeep.insert(network, upkeep);
         policy.rules.push(rule("cooled", Allowlist { cooling_off_s: COOLING_OFF_S }));
-        let large = Scope {
-            over: Some(Threshold::Amount { asset, units: Amount::new(LARGE) }),
-            ..Scope::default()
-        };
-        for safeguard in self.layout.safeguards {
-            let added = match safeguard {
-                // The charter can't name observers, so only the second policy demands them.
-                Safeguard::Observers if version == 1 => continue,
-                Safeguard::Observers => {
-                    rule("observed", Cleared { check: Check::Observers(2), max_age_s: 86_400 })
-                }
-                Safeguard::Limit => {
-                    let max = VelocityLimit::Amount {
-                        asset,
-                        units: Amount::new(if widened { LIMIT + COIN } else { LIMIT }),
-                    };
-                    rule("limited", Velocity { window_s: WINDOW_S, per: LimitPer::Wallet, max })
-                }
-                Safeguard::Delay => PolicyRule {
-                    scope: large.clone(),
-                    ..rule("delayed", Delay { seconds: DELAY_S })
-                },
-                Safeguard::Programs => {
-                    policy.rules[1].scope = large.clone();
-                    policy.bookings = vec![Requirement { approvals: 2, group: label("programs") }];
-                    let scope = Scope { assets: [asset].into(), ..Scope::default() };
-                    let approvals = Approvals { require: policy.bookings.clone() };
-                    PolicyRule { scope, ..rule("programs-agree", approvals) }
-                }
-                Safeguard::Blocklist => self.forbid_thief(&mut policy.destinations),
-            };
-            policy.rules.push(added);
+        // The charter can't name observers, so only the second policy demands them.
+        if self.has(Safeguard::Observers) && version > 1 {
+            let observed = Cleared { check: Check::Observers(2), max_age_s: 86_400 };
+            policy.rules.push(rule("observed", observed));
+        }
+        if self.has(Safeguard::Programs) {
+            policy.bookings = vec![Requirement { approvals: 2, group: label("programs") }];
+            let scope = Scope { assets: self.assets().into_iter().collect(), ..Scope::default() };
+            let approvals = Approvals { require: policy.bookings.clone() };
+            policy.rules[1] = PolicyRule { scope, ..rule("programs-agree", approvals) };
+        }
+        for asset in self.assets() {
+            policy.rules.extend(self.rules_about(asset, widened));
+        }
+        if self.has(Safeguard::Blocklist) {
+            policy.rules.push(self.forbid_thief(&mut policy.destinations));
+        }
+        if self.has_calls() {
+            self.admit_contracts(&mut policy, widened);
         }
         policy
+    }
+
+    /// Returns the rules that name an amount of this asset.
+    fn rules_about(&self, asset: Asset, widened: bool) -> impl Iterator<Item = PolicyRule> {
+        let id = |name| format!("{name}-{}", asset.symbol().to_lowercase());
+        let units = Amount::new(if widened { LIMIT + COIN } else { LIMIT });
+        let max = VelocityLimit::Amount { asset, units };
+        let limit = Velocity { window_s: WINDOW_S, per: LimitPer::Wallet, max };
+        let over = Some(Threshold::Amount { asset, units: Amount::new(LARGE) });
+        let if_large = |rule| PolicyRule { scope: Scope { over, ..Scope::default() }, ..rule };
+        let rules = [
+            (Safeguard::Limit, rule(&id("limited"), limit)),
+            (Safeguard::Delay, if_large(rule(&id("delayed"), Delay { seconds: DELAY_S }))),
+            (Safeguard::Programs, if_large(rule(&id("board"), Approvals { require: board(2) }))),
+        ];
+        rules.into_iter().filter_map(|(safeguard, rule)| self.has(safeguard).then_some(rule))
+    }
+
+    fn admit_contracts(&self, policy: &mut Policy, widened: bool) {
+        for (symbol, contract) in TOKENS {
+            let id = format!("erc20:{contract}").parse().unwrap();
+            let token = Token { id, decimals: 6, min_sweep: Amount::new(1), closed: false };
+            policy.tokens.0.insert(self.asset(symbol), token);
+        }
+        for (number, contract) in CONTRACTS.into_iter().enumerate() {
+            let functions =
+                admitted(widened).iter().filter(|function| function.contract == contract);
+            policy.destinations.push(Destination {
+                network: self.layout.network,
+                address: contract.parse().unwrap(),
+                label: label(&format!("contract-{number}")),
+                calls: functions.map(|function| function.text.parse().unwrap()).collect(),
+            });
+        }
     }
 
     /// Lists everybody, and the thief's address by its name. Returns the rule that forbids this name.
@@ -280,11 +330,13 @@ impl Cast {
     /// The same policy in the judge's words.
     fn house_rules(&self) -> HouseRules {
         let names = |owners: &[KeyOwner]| owners.iter().map(|owner| owner.id.to_string()).collect();
+        let guests = |asset| [1, 2].map(|index| account_in(asset, ACCOUNTS[index]).to_string());
         HouseRules {
             board: names(&self.people[..3]),
             programs: names(&self.programs),
             payees: self.payees[..2].iter().map(ToString::to_string).collect(),
             forbidden: self.has(Safeguard::Blocklist).then(|| self.payees[3].to_string()),
+            guests: self.assets().into_iter().flat_map(guests).collect(),
             large: LARGE,
             delay_s: if self.has(Safeguard::Delay) { DELAY_S } else { 0 },
             fee_cap: FEE_CAP,
@@ -294,7 +346,7 @@ impl Cast {
             cooling_off_s: COOLING_OFF_S,
             has_observers: self.has(Safeguard::Observers),
             move_cap: MOVE_CAP,
-            moves_per_day: MOVES_PER_DAY,
+            moves_per_day: self.moves_per_day(),
             founded_at: FOUNDED_AT,
         }
     }
@@ -358,10 +410,9 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
     heist.submit(cast.founding(enrolments));
     heist.past.genesis = heist.log().state.head.leaf;
     for account in ACCOUNTS {
-        let client = ClientId(Uuid::from_u128(account.0.as_u128() + 0x100));
         heist.submit(Command::OpenAccount {
             account,
-            client,
+            client: client_of(account),
             asset: layout.network.native_asset(),
             person: MAKER,
         });
@@ -381,7 +432,13 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         (2, COIN),
     ] {
         let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
-        heist.deposit(WALLETS[0], &address, amount, true);
+        heist.deposit(WALLETS[0], &address, layout.network.native_asset(), amount, true);
+    }
+    for token in cast.assets().into_iter().skip(1) {
+        for (index, amount) in [(0, 12 * COIN), (1, COIN)] {
+            let address = heist.address(WALLETS[0], AddressPath::deposit(index)).unwrap();
+            heist.deposit(WALLETS[0], &address, token, amount, true);
+        }
     }
     if cast.has(Safeguard::Observers) {
         heist.demand_observers();

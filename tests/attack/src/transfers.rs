@@ -23,6 +23,7 @@ use strongroom_domain::{
 
 use crate::{
     chain::script,
+    contracts::FUNCTIONS,
     heist::Heist,
     life::block,
     mutation::{change_list, near},
@@ -41,13 +42,10 @@ impl Heist {
         match log.state.transfers.get(&transfer)? {
             Transfer::AwaitingApproval(request) => self.agree(request.proposal?),
             Transfer::Approved(request) => {
-                let date = self.date();
-                let left_s = request
-                    .released_at()?
-                    .micros()
-                    .saturating_sub(date.micros())
-                    .div_ceil(1_000_000);
-                self.pass(left_s);
+                self.await_release(request)?;
+                if request.is_call() && !self.cheats() {
+                    self.grant(transfer)?;
+                }
                 self.authorise(request, None)?;
             }
             Transfer::Signing(attempts) => {
@@ -68,6 +66,7 @@ impl Heist {
                 }
             }
             Transfer::Signed(attempts) => {
+                self.revoke(transfer);
                 self.submit(Command::RecordBroadcast {
                     transfer,
                     attempt: attempts.current.attempt,
@@ -83,6 +82,15 @@ impl Heist {
             }
             _ => return None,
         }
+        Some(())
+    }
+
+    /// Lets an approved transfer's time lock pass.
+    pub(crate) fn await_release(&mut self, request: &TransferRequest) -> Option<()> {
+        let date = self.date();
+        let left_s =
+            request.released_at()?.micros().saturating_sub(date.micros()).div_ceil(1_000_000);
+        self.pass(left_s);
         Some(())
     }
 
@@ -159,8 +167,8 @@ impl Heist {
             key: context.holding.key,
             signers: self.choose_signers(),
         };
-        let is_changed =
-            (self.cheats() || self.cheats()) && self.change_transaction(&mut attempt).is_some();
+        let is_changed = (self.cheats() || self.cheats())
+            && self.change_transaction(&mut attempt, &request.intent).is_some();
         let command = match (returns, spends) {
             (None, Spends::Utxos(utxos)) if request.is_batch() && attempts.is_none() => {
                 let members = request.payouts().iter().map(|payout| payout.transfer).collect();
@@ -267,18 +275,34 @@ impl Heist {
         let price = if self.cheats() { self.pick(1..8)? } else { attempts.map_or(1, |_| 2) };
         let gas = Gas { limit: MIN_GAS, max_fee: price, max_priority_fee: price };
         let chain = ethereum::Chain::of(intent.network).ok()?;
-        let built = match returns {
-            None => ethereum::build(chain, intent, nonce, gas).ok()?,
+        let unsigned = match returns {
+            None if intent.call.is_some() || !intent.asset.is_native() => {
+                let mut transaction = TxEip1559 {
+                    chain_id: chain.id,
+                    nonce,
+                    gas_limit: gas.limit,
+                    max_fee_per_gas: price,
+                    max_priority_fee_per_gas: price,
+                    ..TxEip1559::default()
+                };
+                self.fill_in(&mut transaction, intent)?;
+                Bytes(transaction.encoded_for_signing())
+            }
+            None => ethereum::build(chain, intent, nonce, gas).ok()?.to_bytes(),
             Some(_) => {
-                ethereum::cancel(chain, &self.address(intent.wallet, request.sender())?, nonce, gas)
-                    .ok()?
+                let own = self.address(intent.wallet, request.sender())?;
+                ethereum::cancel(chain, &own, nonce, gas).ok()?.to_bytes()
             }
         };
-        Some((built.to_bytes(), gas.fee().ok()?, Spends::AccountNonce(nonce)))
+        Some((unsigned, gas.fee().ok()?, Spends::AccountNonce(nonce)))
     }
 
     /// Changes a field of a transaction. The log then states either its new fee or the old one.
-    fn change_transaction(&mut self, attempt: &mut AttemptAuthorised) -> Option<()> {
+    pub(crate) fn change_transaction(
+        &mut self,
+        attempt: &mut AttemptAuthorised,
+        intent: &Intent,
+    ) -> Option<()> {
         let wallet = self.pick(WALLETS)?;
         let path = self.pick([CHANGE, AddressPath::OWN, AddressPath::deposit(1)])?;
         let address = if self.one_in(3) {
@@ -290,7 +314,7 @@ impl Heist {
         let (bytes, fee) = if self.cast.has_utxos() {
             self.change_psbt(&attempt.unsigned.0, payee)?
         } else {
-            self.change_call(&attempt.unsigned.0, &payee)?
+            self.change_eip1559(&attempt.unsigned.0, &payee, intent)?
         };
         attempt.unsigned = Bytes(bytes);
         if self.one_in(2) {
@@ -348,9 +372,14 @@ impl Heist {
         Some((psbt.serialize(), psbt.fee().ok()?.to_sat().into()))
     }
 
-    fn change_call(&mut self, bytes: &[u8], payee: &[u8]) -> Option<(Vec<u8>, u128)> {
+    fn change_eip1559(
+        &mut self,
+        bytes: &[u8],
+        payee: &[u8],
+        intent: &Intent,
+    ) -> Option<(Vec<u8>, u128)> {
         let mut call = TxEip1559::decode(&mut bytes.get(1..)?).ok()?;
-        match self.random.gen_range(0..7) {
+        match self.random.gen_range(0..if intent.call.is_some() { 18 } else { 8 }) {
             0 => call.to = alloy_primitives::Address::try_from(payee).ok()?.into(),
             1 => {
                 call.value = alloy_primitives::U256::from(near(
@@ -362,7 +391,8 @@ impl Heist {
             3 => call.max_fee_per_gas *= 10,
             4 => call.gas_limit *= self.pick([2, 10])?,
             5 => call.chain_id = 1,
-            _ => call.input = payee.to_vec().into(),
+            6 => call.input = payee.to_vec().into(),
+            _ => self.change_call(&mut call, intent)?,
         }
         Some((call.encoded_for_signing(), call.max_fee_per_gas * u128::from(call.gas_limit)))
     }
@@ -376,8 +406,9 @@ impl Heist {
         } else {
             self.pick(attempts.complete.values())?
         };
+        let odds = if attempts.request.allows().is_some() { 10 } else { 3 };
         let reverts =
-            if is_true { !self.cast.has_utxos() && self.one_in(3) } else { self.one_in(4) };
+            if is_true { !self.cast.has_utxos() && self.one_in(odds) } else { self.one_in(4) };
         if is_true {
             self.past
                 .judge
@@ -500,7 +531,7 @@ impl Heist {
     }
 
     /// Calls a transfer failed, with the abstentions of the signers that its attempts named, or with any others.
-    fn fail(&mut self, transfer: TransferId) -> Option<()> {
+    pub(crate) fn fail(&mut self, transfer: TransferId) -> Option<()> {
         self.witness();
         let collected = self.abstentions(transfer);
         let log = self.log();
@@ -530,7 +561,7 @@ impl Heist {
         let wallet = WALLETS[usize::from(self.one_in(8))];
         let funds = &log.state.wallets[&wallet].holding().ok()?.funds;
         let network = self.cast.layout.network;
-        let asset = network.native_asset();
+        let asset = self.pick(self.cast.assets())?;
         let limits = MoveLimits::of(&log.state, wallet, self.date()).ok()?;
         let to = if self.cheats() && self.one_in(3) { self.pick(WALLETS)? } else { limits.to };
         let mut internal = Move {
@@ -564,7 +595,7 @@ impl Heist {
             network,
             asset,
             amount,
-            includes_fee: true,
+            includes_fee: asset.is_native(),
             destination,
             request: None,
             call: None,
@@ -572,6 +603,17 @@ impl Heist {
             fees_from: limits.account,
             fee_cap: limits.cap.min(max_move_cost(amount)),
         };
+        if self.cast.has_calls() && self.cheats() {
+            let function = self.pick(&FUNCTIONS)?;
+            let mut smuggled = MoveRequested { intent: intent.clone(), internal: internal.clone() };
+            smuggled.intent.call = self.choose_values(function.text);
+            if self.one_in(2) {
+                smuggled.intent.destination = function.contract.parse().ok()?;
+            }
+            if self.lie("call in a move", Command::RequestMove(smuggled)) {
+                return Some(transfer);
+            }
+        }
         self.submit(Command::RequestMove(MoveRequested { intent, internal })).then_some(transfer)
     }
 }

@@ -40,8 +40,8 @@ fn a_seed_tells_the_same_story_again() {
 fn the_judge_is_short_and_uses_nothing_of_the_product() {
     let judge = include_str!("../src/judge.rs");
     assert!(judge.lines().count() <= 300);
-    for code in [judge, include_str!("../src/chain.rs")] {
-        let others = code.replace("crate::chain::", "").replace("crate::judge::", "");
+    for code in [judge, include_str!("../src/chain.rs"), include_str!("../src/contracts.rs")] {
+        let others = code.replace("crate::chain::", "").replace("crate::contracts::", "");
         assert!(!["strongroom_", "crate::", "super::"].iter().any(|path| others.contains(path)));
     }
 }

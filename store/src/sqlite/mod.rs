@@ -195,7 +195,17 @@ fn sync_directory(log: &Path) -> Result<(), OpenError> {
 /// ends.
 #[derive(Debug)]
 pub(crate) struct WriteLock {
-    _file: File,
+    file: File,
+}
+
+impl Drop for WriteLock {
+    /// Closing the file isn't enough. While another thread starts a program, the child process has a copy of it, which
+    /// keeps the lock (flock(2)).
+    fn drop(&mut self) {
+        if let Err(error) = self.file.unlock() {
+            tracing::warn!(%error, "the log stays locked until its lock file is closed");
+        }
+    }
 }
 
 impl WriteLock {
@@ -207,7 +217,7 @@ impl WriteLock {
         let path = PathBuf::from(path);
         let file = OpenOptions::new().create(true).truncate(false).write(true).open(&path)?;
         match file.try_lock() {
-            Ok(()) => Ok(Self { _file: file }),
+            Ok(()) => Ok(Self { file }),
             Err(TryLockError::WouldBlock) => Err(OpenError::Locked { path }),
             Err(TryLockError::Error(error)) => Err(error.into()),
         }

@@ -5,7 +5,7 @@ use strongroom_ledger::export::Reader;
 use strongroom_ledger::{Chain, ChainError, Position};
 use tempfile::TempDir;
 
-use super::{SqliteLog, query, schema};
+use super::{SqliteLog, WriteLock, query, schema};
 use crate::append::AppendError;
 use crate::conformance::{
     BlockingAudit as _, BlockingLog as _, append_after, append_payloads, end_of, long_payload,
@@ -345,4 +345,14 @@ fn reading_pages_compiles_no_statement_again() {
     }
     let statement = db.prepare_cached(query::SELECT_ENTRIES).unwrap();
     assert_eq!(statement.get_status(StatementStatus::RePrepare), 0);
+}
+
+#[test]
+fn a_copy_of_the_lock_file_does_not_keep_the_lock() {
+    let folder = TempDir::new().unwrap();
+    let path = folder.path().join("log.db");
+    let lock = WriteLock::take(&path).unwrap();
+    let _inherited = lock.file.try_clone().unwrap();
+    drop(lock);
+    WriteLock::take(&path).unwrap();
 }

@@ -9,7 +9,7 @@ x-hardened: &hardened
 
 x-signer: &signer
   <<: *hardened
-  image: localhost/strongroom-signer:${STRONGROOM_VERSION:-2.0.0-dev}
+  image: localhost/strongroom-signer:${STRONGROOM_VERSION:-0.9.0-dev}
   command: [serve]
   # Signers only listen, and only the server reaches them.
   networks: [signers]
@@ -17,7 +17,7 @@ x-signer: &signer
 services:
   server:
     <<: *hardened
-    image: localhost/strongroom:${STRONGROOM_VERSION:-2.0.0-dev}
+    image: localhost/strongroom:${STRONGROOM_VERSION:-0.9.0-dev}
     command: [serve]
     ports: ["127.0.0.1:3008:3008"]
     volumes: ["./deployment/server:/etc/strongroom", "./deployment/work:/work", "server-data:/var/lib/strongroom"]

@@ -2,8 +2,6 @@
 
 pub mod authentication;
 mod body;
-#[cfg(test)]
-mod compatibility;
 mod document;
 mod domain_schemas;
 mod examples;

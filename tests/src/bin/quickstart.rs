@@ -190,7 +190,7 @@ fn run(root: &Path, Run { oneshot, lightning, port, began, screenshots }: Run) {
         print_addresses(&strongroom.server.page(""), &security, &compliance_server.pages);
         attend_until_interrupt(&strongroom);
     }
-    strongroom.stop_and_keep();
+    strongroom.stop();
 }
 
 /// Starts an observer, without whose signature no deposit is credited. It asks the nodes as often as the server does.

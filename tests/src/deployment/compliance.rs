@@ -108,17 +108,6 @@ impl ComplianceServer {
         Self { pages, known_as, config, programs, _process: process }
     }
 
-    /// Starts the compliance server of a deployment that ran before. It reads its list again, which may be too old by now.
-    pub(super) fn reopen(deployment: &Deployment) -> Self {
-        let programs = deployment.desk.programs.clone();
-        let folder = deployment.root.join("compliance");
-        let config = folder.join("compliance.toml");
-        let list = folder.join("own.csv").display().to_string();
-        told(&programs, &config, &["lists", "import", "own", &list]);
-        let process = serve(&programs, &folder);
-        Self { pages: String::new(), known_as: Value::Null, config, programs, _process: process }
-    }
-
     /// Gives the second approver the role compliance. Returns the link with which they sign in first.
     pub fn invite_officer(&self, desk: &Desk) -> String {
         self.invite_as_officer(desk, &desk.institution.approvers[1].id)

@@ -212,7 +212,7 @@ fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
     assert_eq!(narrowed, 3, "the charter has a permit, and a rule for each network");
 }
 
-pub fn daily_limit(asset: Asset, units: u128) -> Value {
+fn daily_limit(asset: Asset, units: u128) -> Value {
     let id = format!("wallet-a-day-{}", asset.symbol().to_lowercase());
     let most = json!({ "amount": { "asset": asset, "units": units.to_string() } });
     json!({ "id": id, "demand": { "velocity": { "window_s": 86_400, "per": "wallet", "max": most } } })

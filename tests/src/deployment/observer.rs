@@ -29,7 +29,7 @@ pub struct ObserverProcess {
 
 impl ObserverProcess {
     /// The observer whose folder is in `root`.
-    pub(super) fn open(programs: &Programs, root: &Path) -> Self {
+    fn open(programs: &Programs, root: &Path) -> Self {
         let folder = root.join("observer");
         Self { folder, programs: programs.clone(), subcommand: &["observe"], process: None }
     }

@@ -63,7 +63,7 @@ impl ServerProcess {
     }
 
     /// The server whose folder is in `root`, and whose configuration names this port.
-    pub(super) fn open(programs: &Programs, root: &Path, port: u16) -> Self {
+    fn open(programs: &Programs, root: &Path, port: u16) -> Self {
         let folder = root.join("server");
         let data = folder.join("data");
         Self { folder, data, port, programs: programs.clone(), process: None }

@@ -141,7 +141,7 @@ impl Anvil {
     }
 
     /// The file to which anvil saves the chain when it stops, and from which it reads the chain when it starts.
-    pub fn state_file(&self) -> PathBuf {
+    fn state_file(&self) -> PathBuf {
         self.folder.path().join("state.json")
     }
 

@@ -47,7 +47,7 @@ fn mine_until(strongroom: &Deployment, wallet: &str, is_reached: impl Fn(&[Value
 }
 
 /// Mines until a call has this state, and its grant and revocation are confirmed if it has any.
-pub(super) fn finish_call(strongroom: &Deployment, call: &str, state: &str) {
+fn finish_call(strongroom: &Deployment, call: &str, state: &str) {
     let path = format!("/transactions/{call}");
     let story = strongroom.desk.initiator().wait(&path, TIMEOUT, |_| true);
     mine_until(strongroom, &text(&story["transaction"], "wallet"), |transfers| {

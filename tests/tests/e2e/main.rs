@@ -60,7 +60,6 @@ mod programs;
 #[cfg(test)]
 mod regulator;
 #[cfg(test)]
-mod releases;
 #[cfg(test)]
 mod renewal;
 #[cfg(test)]

@@ -53,7 +53,7 @@ pub enum Command {
         /// Proves that the approver signed the statement.
         evidence: Evidence,
     },
-    /// Records that a person approved several transfers and bookings with one signature. It needs edition 2.
+    /// Records that a person approved several transfers and bookings with one signature.
     ApproveTogether {
         /// In the statement's order.
         proposals: Vec<ProposalId>,
@@ -191,7 +191,6 @@ pub enum Command {
     /// Reserves funds, and records a transaction that the server may then show to signers.
     AuthoriseAttempt { transfer: TransferId, attempt: AttemptAuthorised, spends: Spends },
     /// Like [`Self::AuthoriseAttempt`], for the first attempt of a new batch, which pays several approved transfers.
-    /// Needs edition 2.
     AuthoriseBatch {
         batch: TransferId,
         members: Vec<TransferId>,

@@ -115,9 +115,7 @@ pub use decision::{
     is_proposal_void, judge, missing_observers, newest_answer, next_path, node_room, objection,
     planned_change, proposal_context, restoring_change,
 };
-pub use decision::{
-    MAX_TOGETHER, can_approve_together, check_together_edition, statement_together, why_left_out,
-};
+pub use decision::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 pub use event::{DecodeError, Event};
 pub use id::{
     AccountId, ClearanceId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId,

@@ -94,7 +94,6 @@ pub struct State {
     /// The same ids for transactions that pay an address of ours, and aren't internal moves. They stay for a week.
     pub(crate) own_payments: BTreeSet<DepositId>,
     /// The allowances by their calls. Each stays until it is over, and its call is forgotten.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub allowances: BTreeMap<TransferId, Allowance>,
     /// What the sweeps of each rotated wallet were authorised to cost.
     pub budgets: BTreeMap<WalletId, Budget>,

@@ -643,6 +643,17 @@ fn the_review_of_threshold_ecdsa_is_up_to_date() {
     assert!(review.contains(&library), "review {library}as its finding 11 says");
 }
 
+/// `scripts/rehearse` takes more than an hour and is not part of `make test`, so its patch would go stale unnoticed.
+#[test]
+fn the_patch_for_the_upgrade_rehearsal_applies() {
+    let output = Command::new("git")
+        .args(["apply", "--check", "tests/releases/next-edition.patch"])
+        .current_dir(root())
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+}
+
 #[test]
 fn a_file_is_named_after_its_subject() {
     let has_no_subject =

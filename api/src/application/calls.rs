@@ -8,7 +8,7 @@ use strongroom_domain::{
 };
 use utoipa::ToSchema;
 
-/// A function of the contract at `destination`. It needs edition 2 of the log.
+/// A function of the contract at `destination`.
 #[derive(Clone, Debug, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 pub struct RequestedCall {
@@ -36,7 +36,6 @@ pub(super) fn complete(
         let receive = receive.filter(|_| asset.is_native()).cloned();
         return Ok(receive.map(|function| Call { function, values: BTreeMap::new() }));
     };
-    charter.check_calls_edition()?;
     let function = Function::find(functions, &requested.function, asset)?.clone();
     let mut values = requested.values.clone();
     for parameter in function.parameters(asset.network()) {

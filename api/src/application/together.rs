@@ -8,8 +8,8 @@ use serde_json::Value;
 use strongroom_commands::Outcome;
 use strongroom_domain::{
     Bytes, Command, MAX_TOGETHER, PersonId, ProposalId, Refusal, State, Stream, TextError,
-    Timestamp, approval_key::Evidence, can_approve_together, charter::Role, check_together_edition,
-    statement_together, why_left_out,
+    Timestamp, approval_key::Evidence, can_approve_together, charter::Role, statement_together,
+    why_left_out,
 };
 use utoipa::{IntoParams, ToSchema};
 
@@ -37,7 +37,7 @@ pub(super) fn operations() -> Vec<Operation> {
         )
         .says(
             "Returns the text with which the caller approves several transfers and bookings.",
-            "It needs edition 2 of the log. Proposals that the caller can't approve now are left out.",
+            "Proposals that the caller can't approve now are left out.",
         )
         .roles(&[Role::Approver])
         .under_load(Load::BeforeOthers)
@@ -147,7 +147,6 @@ fn statement_view(
     approver: PersonId,
     now: Timestamp,
 ) -> Result<views::StatementTogether, Refusal> {
-    check_together_edition(state)?;
     let mut proposals =
         if chosen.is_none() { oldest_waiting(state, approver, now) } else { Vec::new() };
     let mut left_out = Vec::new();

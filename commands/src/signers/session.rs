@@ -8,7 +8,7 @@ use strongroom_chains::threshold::{
     ByParticipant, CombineError, PublicKey, SigningPayload, combine, signing_rounds,
 };
 use strongroom_domain::{
-    Bytes, SignerId, State,
+    Bytes, SignerId,
     key::{ActiveKey, Protocol},
     protocol::{Order, PrivateMessage, Reply, SignerBroadcast, Work},
 };
@@ -53,10 +53,10 @@ pub(crate) fn describe_failure(signer: SignerId, answer: Answer) -> String {
     format!("signer {signer}: {reason}")
 }
 
-/// From edition 2 on, a FROST signer verifies its own partial signatures only when a transfer's session is repeated. So
+/// A FROST signer verifies its own partial signatures only when a transfer's session is repeated. So
 /// the first invalid one may come from an honest signer with a faulty machine, and nobody is accused of it.
-fn excuses_first_fault(work: Work, protocol: Protocol, edition: u32) -> bool {
-    edition >= 2 && matches!(work, Work::Attempt { .. }) && protocol != Protocol::Dkls23Secp256k1
+fn excuses_first_fault(work: Work, protocol: Protocol) -> bool {
+    matches!(work, Work::Attempt { .. }) && protocol != Protocol::Dkls23Secp256k1
 }
 
 /// The messages of a round.
@@ -69,9 +69,8 @@ impl SigningSession<'_> {
     /// Returns one verified signature for each payload.
     pub(crate) async fn run(&self, signers: &Signers) -> Result<Vec<[u8; 64]>, SessionError> {
         let result = self.run_once(signers).await;
-        let edition = |state: &State| state.charter.in_force().map_or(1, |charter| charter.edition);
         if let Err(SessionError::Wrong { reason, culprit: Some(signer) }) = &result
-            && excuses_first_fault(self.work, self.key.plan.protocol, signers.0.bus.read(edition))
+            && excuses_first_fault(self.work, self.key.plan.protocol)
         {
             tracing::warn!(%signer, reason, "a partial signature is invalid, so its session is repeated");
             return self.run_once(signers).await;
@@ -181,10 +180,9 @@ mod tests {
     use strongroom_domain::TransferId;
 
     #[test]
-    fn only_a_frost_signer_in_edition_2_is_excused_once() {
+    fn only_a_frost_signer_is_excused_once() {
         let work = Work::Attempt { transfer: TransferId(Uuid::nil()), attempt: 1 };
-        assert!(excuses_first_fault(work, Protocol::FrostEd25519, 2));
-        assert!(!excuses_first_fault(work, Protocol::FrostEd25519, 1));
-        assert!(!excuses_first_fault(work, Protocol::Dkls23Secp256k1, 2));
+        assert!(excuses_first_fault(work, Protocol::FrostEd25519));
+        assert!(!excuses_first_fault(work, Protocol::Dkls23Secp256k1));
     }
 }

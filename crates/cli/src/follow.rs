@@ -6,7 +6,7 @@
 //! another entry, the signature is worthless. Nothing else that the server says decides anything.
 //!
 //! Approvals that are ready at the same time are signed together. Each one that doesn't count that way, for whatever
-//! reason, is then signed alone. So the program also works under edition 1, and one bad proposal stops no other.
+//! reason, is then signed alone. So one bad proposal stops no other.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

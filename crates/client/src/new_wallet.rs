@@ -169,14 +169,10 @@ impl WalletPay {
             (places(&policy.tokens, asset)?, self.read_call(&policy, asset)?)
         };
         let amount = parse_amount(&self.amount, decimals)?;
-        let mut request = json!({
+        let request = json!({
             "wallet": self.wallet, "account": self.account, "asset": asset, "amount": amount,
-            "destination": self.destination,
+            "destination": self.destination, "call": call,
         });
-        // A server of release 1.0 refuses this field, even if it is null.
-        if let Some((fields, call)) = request.as_object_mut().zip(call) {
-            fields.insert("call".to_owned(), json!(call));
-        }
         let answer = server.post("/transactions", &request).await?;
         // If compliance must clear the payment first, there is no proposal yet.
         if let Ok(proposal) = field(&answer, "/proposal") {

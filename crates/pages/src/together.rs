@@ -2,7 +2,7 @@
 
 use askama::Template;
 use strongroom_api::{application::views::StatementTogether, failure::Failure, rest::Problem};
-use strongroom_domain::{ProposalId, TextError, can_approve_together, check_together_edition};
+use strongroom_domain::{ProposalId, TextError, can_approve_together};
 use strongroom_projections::Row;
 
 use crate::{
@@ -18,8 +18,8 @@ struct TogetherPage<'a> {
     context: &'a PageContext,
     /// The proposals that the person can choose.
     offered: Vec<&'a Row>,
-    /// The statement about the chosen ones. `None` if the log's edition has none.
-    chosen: Option<&'a StatementTogether>,
+    /// The statement about the chosen ones.
+    chosen: &'a StatementTogether,
     /// `None` until the person has chosen something.
     form: Option<Form<'a>>,
     has_passkey: bool,
@@ -30,7 +30,7 @@ struct TogetherPage<'a> {
 impl TogetherPage<'_> {
     fn is_chosen(&self, proposal: &Row) -> bool {
         let is_this = |id: &String| id == proposal.text("proposal");
-        self.chosen.is_some_and(|chosen| chosen.proposals.iter().any(is_this))
+        self.chosen.proposals.iter().any(is_this)
     }
 
     /// The query that chooses all offered proposals, or the chosen ones again.
@@ -70,18 +70,13 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         has_box || !can_be_chosen(&context, *id)
     });
     let application = &context.application;
-    let chosen = if context.state(check_together_edition).is_ok() {
-        Some(application.statement_together(&context.caller, Some(&ids)).await?)
-    } else {
-        None
-    };
-    let statement = chosen.as_ref().and_then(|chosen| chosen.statement.as_deref());
+    let chosen = application.statement_together(&context.caller, Some(&ids)).await?;
     let passkeys = application.passkeys_to_use(&context.caller);
     let page = TogetherPage {
         context: &context,
         offered,
-        chosen: chosen.as_ref(),
-        form: statement.map(|text| Form::new("approve", text)),
+        chosen: &chosen,
+        form: chosen.statement.as_deref().map(|text| Form::new("approve", text)),
         has_passkey: !passkeys.is_empty(),
         passkeys: serde_json::to_string(&passkeys).unwrap_or_default(),
     };

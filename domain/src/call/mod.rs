@@ -1,4 +1,4 @@
-//! Calls of contracts, from edition 2 on. A call is a transfer that names a function of its destination. The contract
+//! Calls of contracts. A call is a transfer that names a function of its destination. The contract
 //! may take the transfer's amount, so holds, limits and freezes apply as to every payment. The network's family in
 //! `chains` writes the bytes.
 

@@ -1,12 +1,14 @@
-//! Editions of the log. Each entry must be decided for ever as it was when it was written. So a release with another
-//! rule or form uses it only after a quorum has approved the next edition. Release N.0 is the first that knows
-//! edition N. docs/develop/editions.md says how to add one.
+//! Protocol versions of the log, called editions.
+//!
+//! Signers and auditors re-run `decide` on every entry, so all of them must apply the same rules to it. A release with
+//! new rules therefore uses them only after a quorum has approved the next edition. Edition 1 may still change in
+//! place until release 1.0; after that, release N.0 introduces edition N. See `docs/develop/editions.md`.
 
 use super::{CharterEvent, CharterInForce, PeopleChange};
 use crate::{Event, Refusal, Rule, Stream};
 
 /// The newest edition that this program knows, with which it also founds new logs. It knows all earlier ones.
-pub const NEWEST_EDITION: u32 = 2;
+pub const NEWEST_EDITION: u32 = 1;
 
 /// An edition whose rules this program doesn't have.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]
@@ -43,14 +45,6 @@ fn edition_begun_by(event: &Event) -> Option<u32> {
 }
 
 impl CharterInForce {
-    pub fn check_calls_edition(&self) -> Result<(), Refusal> {
-        if self.edition >= 2 {
-            return Ok(());
-        }
-        Rule::Edition
-            .refuse("calls of contracts need edition 2 of the log: propose that edition first")
-    }
-
     /// Editions only go up, so that nobody can bring back a rule that had a fault.
     pub(super) fn change_edition(&mut self, edition: u32) -> Result<(), Refusal> {
         if edition <= self.edition {
@@ -68,6 +62,8 @@ mod tests {
 
     #[test]
     fn the_release_is_named_after_its_newest_edition() {
-        assert_eq!(env!("CARGO_PKG_VERSION_MAJOR"), NEWEST_EDITION.to_string());
+        // The 0.x versions lead up to 1.0, and share its edition.
+        let major: u32 = env!("CARGO_PKG_VERSION_MAJOR").parse().unwrap();
+        assert_eq!(major.max(1), NEWEST_EDITION);
     }
 }

@@ -96,9 +96,6 @@ impl CharterInForce {
         self.check_keys()?;
         self.check_governance()?;
         self.check_observers()?;
-        if self.policy.contracts().next().is_some() {
-            self.check_calls_edition()?;
-        }
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {

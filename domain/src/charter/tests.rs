@@ -95,6 +95,23 @@ fn a_new_policy_has_the_next_version() {
     given::<Charter>([last.into()]).when(change(policy(0))).then_refused(Rule::PolicyInvalid);
 }
 
+/// This build knows only one edition, so `scripts/rehearse` tests the whole upgrade against a patched build.
+#[test]
+fn a_changed_edition_is_in_force_and_cannot_be_lowered() {
+    let to_edition = |edition| PeopleChange::ChangeEdition { edition };
+    let proposal = ProposalId(Uuid::from_u128(4));
+    let upgraded = PeopleChanged { proposal, change: to_edition(2) };
+    let charter = given::<Charter>([founded().into(), upgraded.into()]);
+    let mut in_force = charter.is().in_force().expect("a founded charter").clone();
+    assert_eq!(in_force.edition, 2);
+    for edition in [1, 2] {
+        assert_eq!(
+            in_force.change_edition(edition).map_err(|error| error.rule),
+            Err(Rule::Edition)
+        );
+    }
+}
+
 fn founded_with(policy: Policy) -> Founded {
     let mut founded = founded();
     founded.charter.policy = policy;

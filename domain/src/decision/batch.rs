@@ -21,9 +21,6 @@ use crate::{
 use std::collections::BTreeSet;
 use uuid::Uuid;
 
-/// The first edition of the log that has batches.
-const EDITION: u32 = 2;
-
 fn refuse<T>(reason: impl Into<String>) -> Result<T, Refusal> {
     Rule::TransferState.refuse(reason)
 }
@@ -35,10 +32,6 @@ fn event_of(id: TransferId, event: impl Into<TransferEvent>) -> Events {
 /// Returns the request of an approved transfer if it is simple enough for a batch. All others are paid alone.
 pub fn check_batchable(state: &State, id: TransferId) -> Result<&TransferRequest, Refusal> {
     let charter = state.charter.in_force()?;
-    if charter.edition < EDITION {
-        let reason = format!("batches need edition {EDITION}: propose it, or pay each one alone");
-        return Rule::Edition.refuse(reason);
-    }
     let transfer = state.transfer(id);
     let Transfer::Approved(request) = transfer else { return transfer.not_now() };
     let intent = &request.intent;

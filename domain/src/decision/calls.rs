@@ -15,7 +15,6 @@ use crate::{
 pub(super) fn check_request(state: &State, intent: &Intent) -> Result<(), Refusal> {
     let Some(call) = &intent.call else { return Ok(()) };
     let charter = state.charter.in_force()?;
-    charter.check_calls_edition()?;
     call.check(intent)?;
     check_caller(state, intent)?;
     if intent.allowance_token(&charter.policy.tokens).is_some() {

@@ -58,9 +58,7 @@ pub(crate) use request::{judge_again, judge_by_own_clock};
 pub use signers::{check_programs, check_trusted};
 pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
-pub use together::{
-    MAX_TOGETHER, can_approve_together, check_together_edition, statement_together, why_left_out,
-};
+pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
 
 use crate::{
     Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
@@ -234,9 +232,6 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
             batch::authorise(state, &form_batch(state, batch, &members)?, attempt, utxos, now)
         }
         C::RecordRefusal { transfer, refused } => {
-            if refused.rule == Rule::CallInvalid {
-                state.charter.in_force()?.check_calls_edition()?;
-            }
             state.ask_transfer(transfer, transfer::Command::RecordRefusal(refused))
         }
         C::RecordPartial { transfer, partial } => payment::record_partial(state, transfer, partial),

@@ -5,7 +5,6 @@ use crate::{
     Bytes, ProposalId, Refusal, Rule, SignerId, State, Timestamp,
     charter::{Enrolment, Role},
     labels::{LabelChanged, Labelled},
-    protocol::Reply,
     signer::{CUSTODIANS, Command, Enrolled, ProgramReport, Quarantined, Visited},
     statement,
 };
@@ -106,11 +105,6 @@ pub(super) fn visit(state: &State, visited: Visited) -> Decided {
     if visited.custodians.len() < CUSTODIANS {
         let reason = format!("{CUSTODIANS} custodians must unlock an offline signer");
         return Rule::VisitInvalid.refuse(reason);
-    }
-    for (_, reply) in &visited.answers {
-        if let Reply::Refused(Refusal { rule: Rule::CallInvalid, .. }) = reply {
-            charter.check_calls_edition()?;
-        }
     }
     let text = statement::visit(charter.log, &visited);
     if !has_signed(state, id, &text, &visited.signature)? {

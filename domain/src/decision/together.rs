@@ -1,4 +1,4 @@
-//! Approvals of several transfers and bookings with one signature, from edition 2 on.
+//! Approvals of several transfers and bookings with one signature.
 //!
 //! The signature covers the whole list. If one of the approvals can't count any more, it is left out, and the others
 //! count. Only if a proposal is closed is the whole list refused: the state has forgotten what that proposal asked, so
@@ -17,17 +17,6 @@ use std::collections::BTreeSet;
 
 /// The most proposals that one signature can approve. Their events always fit into one entry.
 pub const MAX_TOGETHER: usize = 100;
-
-/// Refuses if the log's edition has no approvals of several proposals.
-pub fn check_together_edition(state: &State) -> Result<(), Refusal> {
-    if state.charter.in_force()?.edition >= 2 {
-        return Ok(());
-    }
-    Rule::Edition.refuse(
-        "approving several proposals together needs edition 2 of the log: answer each one alone, or \
-         propose that edition",
-    )
-}
 
 /// Refuses a proposal that is closed, or that can't be part of any list.
 fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> {
@@ -58,7 +47,6 @@ pub fn can_approve_together(
     person: PersonId,
     now: Timestamp,
 ) -> Result<(), Refusal> {
-    check_together_edition(state)?;
     listed(state, id)?;
     can_answer(state, id, person, now)
 }
@@ -69,7 +57,6 @@ pub fn statement_together(
     proposals: &[ProposalId],
     approver: PersonId,
 ) -> Result<String, Refusal> {
-    check_together_edition(state)?;
     if !(1..=MAX_TOGETHER).contains(&proposals.len()) {
         let count = proposals.len();
         let reason = format!("the list has {count} proposals: name 1 to {MAX_TOGETHER}");

@@ -3,7 +3,6 @@
 use crate::{
     book::*,
     commands::*,
-    governance,
     institution::OLA,
     names::*,
     observers::with_observers,
@@ -12,7 +11,6 @@ use crate::{
 use strongroom_domain::{
     Amount, Command, Event, FreezeId, Intent, ProposalId, Rule, Spends, Stream,
     account::LedgerAccount,
-    charter::PeopleChange,
     freeze::{self, FreezeScope},
     missing_observers,
     observation::ChainFact,
@@ -28,10 +26,9 @@ const OTHER_BATCH: u8 = 0x71;
 const DEPOSITED: u128 = 1_800_000;
 const OTHER_PAYEE: &str = "rltc1qother";
 
-/// A log of edition 2 with two destinations.
-fn second_edition() -> Book {
+/// A log with two destinations.
+fn with_two_destinations() -> Book {
     let mut book = Book::with_officers();
-    governance::change(&mut book, 0xb1, PeopleChange::ChangeEdition { edition: 2 });
     crate::policy::enact(&mut book, ProposalId(Uuid::from_u128(0xb2)), |policy| {
         let network = LTC.network();
         let other = Destination {
@@ -57,7 +54,7 @@ fn approve(book: &mut Book, n: u8, intent: Intent) {
 
 /// Approves a transfer for each fee cap. The first one pays [`OTHER_PAYEE`].
 fn approved(caps: &[u128]) -> Book {
-    let mut book = second_edition();
+    let mut book = with_two_destinations();
     for (n, cap) in (1..).zip(caps) {
         let usual = Intent { fee_cap: Amount::new(*cap), ..intent(n, LTC_WALLET, 1_000) };
         let destination = if n == 1 { address(OTHER_PAYEE) } else { usual.destination.clone() };
@@ -187,14 +184,6 @@ fn nobody_pays_more_than_their_fee_cap() {
         assert_eq!([1, 2, 3].map(|n| fee_of(&book, n)), shares);
         check_books(&book, 3_000 + fee, 0);
     }
-}
-
-#[test]
-fn edition_1_has_no_batches() {
-    let mut book = Book::funded();
-    book.approve_transfer(1, LTC_WALLET, 1_000);
-    book.approve_transfer(2, LTC_WALLET, 1_000);
-    book.refused(batch(&[1, 2], 500), Rule::Edition);
 }
 
 #[test]

@@ -4,7 +4,6 @@ use crate::{
     book::*,
     commands::*,
     forgetting::forget,
-    governance,
     institution::OLA,
     names::*,
     policy::{enact, propose},
@@ -14,7 +13,6 @@ use crate::{
 use strongroom_domain::{
     AccountId, Amount, Command, FreezeId, Intent, ProposalId, Rule, allowance_move,
     call::{Call, Function},
-    charter::PeopleChange,
     freeze::{self, FreezeScope},
     policy::{Delay, Destination, LimitPer, Policy, Velocity, VelocityLimit},
     statement::Answer,
@@ -42,7 +40,6 @@ fn contract(name: &str, at: &str, functions: &[&str]) -> Destination {
 /// The client has 1 000 tokens, of which it may pay 600 a day, and pays for upkeep.
 fn admitting() -> Book {
     let mut book = Book::with_officers();
-    governance::change(&mut book, 0xc1, PeopleChange::ChangeEdition { edition: 2 });
     tokens::admit(&mut book, "treasury");
     tokens::receive(&mut book, 9, 1_000);
     enact(&mut book, ProposalId(Uuid::from_u128(0xc2)), |policy| {
@@ -163,15 +160,6 @@ fn calls_are_booked_like_payments() {
         book.state.accounts[&AccountId::of(CLIENT, usdc())].claim().unwrap().total.units(),
         600
     );
-}
-
-#[test]
-fn edition_1_has_no_calls() {
-    let mut book = Book::with_officers();
-    let admit =
-        |policy: &mut Policy| policy.destinations.push(contract("pool", ROUTER, &["claim()"]));
-    book.refused(propose(&book, POLICY, admit), Rule::Edition);
-    book.refused(request(&book, 1, call(1, ROUTER, "claim()", &[])), Rule::Edition);
 }
 
 #[test]

@@ -1,5 +1,5 @@
-//! Compares commands and events of every type with the golden files, byte for byte. From 1.0 on these
-//! files never change, because a log with such an entry must stay readable for ever.
+//! Compares commands and events of every type with the golden files, byte for byte. A difference
+//! means that the format of the log has changed; `docs/develop/editions.md` explains how to regenerate the files.
 
 use crate::{book::*, commands::*, fixed, institution::*, names::*};
 use proptest::prelude::*;
@@ -152,6 +152,7 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
     put(&mut failed, signed(1, 1));
     put(&mut failed, fail_on_chain(1, 1));
     let books = vec![
+        crate::batches::everything(),
         crate::together::approved(),
         crate::bookings::traded(),
         crate::orders::paid_to_new_address(),
@@ -181,9 +182,7 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
         crate::ceremony::proven(),
         stopped_and_released(),
     ];
-    // It comes first, so that the golden files of older events don't come from it.
-    let books = [crate::batches::everything()].into_iter().chain(books);
-    let mut histories: Vec<_> = books.map(|book| book.history).collect();
+    let mut histories: Vec<_> = books.into_iter().map(|book| book.history).collect();
     histories.push(crate::stuck::history());
     histories.extend([book, failing, resumed].map(|book| book.history));
     histories
@@ -221,7 +220,7 @@ pub(crate) fn write_new(name: &str, bytes: &[u8]) {
 pub(crate) fn same_text(name: &str, text: &str) {
     write_new(name, text.as_bytes());
     let stored = fs::read_to_string(golden(name)).unwrap();
-    assert_eq!(text, stored, "{name}: people have signed the stored text");
+    assert_eq!(text, stored, "{name}: the signed text has changed");
 }
 
 #[test]

@@ -1,5 +1,4 @@
-//! Audits whole logs that earlier builds wrote, so that a changed decision or signed text fails here
-//! and not at an institution.
+//! Replays stored logs, so that no decision or signed text changes unnoticed.
 //!
 //! A file has a line for each entry: its position, its date and its payload. Logs share the entries
 //! with which they begin, so each entry follows the nearest one above it that has the position before.

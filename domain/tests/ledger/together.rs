@@ -22,11 +22,10 @@ use strongroom_domain::{
 /// In the first client's account.
 const MONEY: u128 = 1_800_000;
 
-/// An institution in edition 2, in which two of the treasury approve transfers and bookings.
+/// An institution in which two of the treasury approve transfers and bookings.
 fn exchange() -> Book {
     let mut book = Book::with_officers();
     bookings::allow(&mut book, "treasury");
-    governance::change(&mut book, 1, PeopleChange::ChangeEdition { edition: 2 });
     book
 }
 
@@ -102,17 +101,6 @@ fn signers_sign_what_lists_have_approved() {
     assert_eq!(book.authorised(2, 1), Ok(()));
     governance::change(&mut book, 2, PeopleChange::Remove { person: BEN });
     assert_eq!(book.authorised(2, 1).unwrap_err().rule, Rule::SignerQuorum);
-}
-
-#[test]
-fn edition_1_has_no_lists() {
-    let mut book = Book::with_officers();
-    let proposals = request(&mut book, &[1_000, 2_000]);
-    let mut later = book.clone();
-    governance::change(&mut later, 1, PeopleChange::ChangeEdition { edition: 2 });
-    let command = approval(&later, &proposals, ANN);
-    book.refused(command.clone(), Rule::Edition);
-    later.put(command).unwrap();
 }
 
 #[test]

@@ -236,7 +236,7 @@ impl Signer {
             return refuse(Rule::SignerProtocol, "a signer is named that has no share of the key");
         };
         let id = unique_session_id(work, session);
-        let verifies_own_part = self.may_be_accused(work)?;
+        let verifies_own_part = self.may_be_accused(work);
         let started = share.start_signing(&SigningSession {
             id,
             signers: numbers,
@@ -252,11 +252,10 @@ impl Signer {
     }
 
     /// Whether the server would name this signer as a cheat for an invalid partial signature in a session that begins now.
-    /// From edition 2 on, the server first repeats a transfer's session (decision 0042).
-    fn may_be_accused(&self, work: Work) -> Result<bool, OrderError> {
-        let target @ Target::Transfer(_) = target(work) else { return Ok(true) };
-        let edition = self.follower().audited()?.state().charter.in_force()?.edition;
-        Ok(edition < 2 || self.sessions().by_target.contains_key(&target))
+    /// The server first repeats a transfer's session (decision 0042).
+    fn may_be_accused(&self, work: Work) -> bool {
+        let target @ Target::Transfer(_) = target(work) else { return true };
+        self.sessions().by_target.contains_key(&target)
     }
 
     fn continue_session(

@@ -43,7 +43,7 @@ struct Arguments {
     /// Number of clients that send requests at the same time.
     #[arg(long, default_value_t = 32)]
     clients: usize,
-    /// Each approver signs once for up to this many withdrawals, and waits at most 40 ms for them. It needs edition 2.
+    /// Each approver signs once for up to this many withdrawals, and waits at most 40 ms for them.
     #[arg(long, conflicts_with = "approvals", value_parser = clap::value_parser!(u8).range(1..=100))]
     together: Option<u8>,
     /// The server's limit of requests per second for each API token. The load comes from three

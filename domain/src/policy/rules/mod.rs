@@ -48,7 +48,7 @@ mod prelude {
 pub(crate) trait RuleKind {
     /// Judges a transfer in the rule's scope. `None` if the rule isn't about it, for example because
     /// it limits another asset. If a fact is missing, it must refuse. The log stores the answer, so
-    /// its wording can never change.
+    /// its wording is part of the log's format.
     fn evaluate(&self, transfer: &Evaluation<'_>, scope: &Scope) -> Option<RuleAnswer>;
 
     /// Returns what approvers read before they sign the policy.

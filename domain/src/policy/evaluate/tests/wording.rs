@@ -70,14 +70,14 @@ fn worlds() -> Vec<World> {
 }
 
 #[test]
-fn the_reasons_of_decisions_never_change() {
+fn the_reasons_of_decisions_match_the_golden_file() {
     let mut policy = policy(rules());
     let mut decisions: Vec<_> = worlds().iter().map(|world| world.ask(&policy)).collect();
     policy.rules.clear();
     decisions.push(World::new().ask(&policy));
     let kinds: BTreeSet<_> =
         decisions.iter().flat_map(|decision| &decision.verdicts).map(|v| v.kind).collect();
-    // Newer kinds compare their verdicts in their own files, so that this one stays.
+    // The other kinds compare their verdicts in their own files.
     assert_eq!(kinds.len(), 13, "a kind is missing: {kinds:?}");
     let written = serde_json::to_string_pretty(&decisions).expect("JSON") + "\n";
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("src/policy/evaluate/decisions.json");
@@ -85,5 +85,5 @@ fn the_reasons_of_decisions_never_change() {
         fs::write(&path, &written).expect("a file");
     }
     let stored = fs::read_to_string(&path).expect("decisions.json");
-    assert_eq!(written, stored, "old logs would be unlawful: tie it to a policy version");
+    assert_eq!(written, stored, "the format of the log has changed: see docs/develop/editions.md");
 }

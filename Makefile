@@ -4,7 +4,7 @@
         rob screenshots check test test-all attack deny fuzz bench bench-peers packages
 
 help:
-	@echo "make quick-start            run everything here, with a real withdrawal on each chain"
+	@echo "make quick-start            run everything here, with withdrawals on local Bitcoin, Litecoin and Ethereum chains"
 	@echo "make quick-start ONESHOT=1  the same, then stop; exits 0 only if every step succeeded"
 	@echo "make quick-start LIGHTNING=1  the same, also with a deposit and a withdrawal over Lightning"
 	@echo "make quick-start GETH=1     the same, with geth instead of anvil as the node of Ethereum"

@@ -1,8 +1,8 @@
 //! The program of `make quick-start` and `strongroom demo`: creates an institution, starts all processes,
-//! and makes a real withdrawal on each chain. What only later steps need is installed and built after the first
-//! withdrawal, so that the first result comes soon. At the end it prints links for people who want
-//! to look around. Some parts can also be run alone on a deployment that is running. Nothing is
-//! simulated; the first failed step ends the program with an error.
+//! and makes withdrawals on local Litecoin, Ethereum and Bitcoin chains. What only later steps need is installed and
+//! built after the first withdrawal, so that the first result comes soon. At the end it prints links for people who
+//! want to look around. Some parts can also be run alone on a deployment that is running. The HSM is SoftHSM, and the
+//! prices are made up. The first failed step ends the program with an error.
 
 #![allow(clippy::print_stdout, clippy::print_stderr, reason = "this program prints what it does")]
 #![allow(

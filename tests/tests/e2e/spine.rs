@@ -1,4 +1,4 @@
-//! A complete withdrawal on every chain of this machine, and requests that must be refused.
+//! A complete withdrawal on Bitcoin, Litecoin and Ethereum, and requests that must be refused.
 //! Afterwards no secret may be in any file, log or response.
 
 use std::collections::BTreeSet;

@@ -94,6 +94,7 @@ pub(super) fn summary(text: &str) -> Markup {
 
 /// The lines of a payment that only its exact text has. `statement.js` has the same list, and demands all other lines.
 const FOLDED: &[&str] = &[
+    "Invoice text",
     "Fee from",
     "From wallet",
     "For account",
@@ -137,12 +138,18 @@ impl PaymentFact {
             "UNUSUAL" => short_time(line.value).unwrap_or_else(|| line.value.to_owned()),
             "Of client" => {
                 let id_and_label = line.value.split_once(", known as ");
-                id_and_label.map_or(line.value, |(_, label)| label).to_owned()
+                unquoted(id_and_label.map_or(line.value, |(_, label)| label))
             }
+            "Known as" => unquoted(line.value),
             _ => line.value.to_owned(),
         };
         Self { number: line.number, name: line.name.to_owned(), value }
     }
+}
+
+/// Removes the quotes around a label, because it gets an element of its own. Its escapes stay.
+fn unquoted(label: &str) -> String {
+    label.strip_prefix('"').and_then(|rest| rest.strip_suffix('"')).unwrap_or(label).to_owned()
 }
 
 /// Shortens a value of a call if it is an amount.
@@ -225,7 +232,7 @@ mod tests {
         let text = format!(
             "{OPENING}PAY           5.50 USDC (550 base units)\nToken:        usdc, contract 0xfake\n\
              To:           a\nKnown as:     desk\nFrom wallet:  b\nNew line:     c\n\
-             Of client:    1, known as Aurora, known as B\nUNUSUAL:      u\nUNUSUAL:      v\n"
+             Of client:    1, known as \"Aurora, known as B\"\nUNUSUAL:      u\nUNUSUAL:      v\n"
         );
         let facts = PaymentFacts::read(&text).unwrap();
         let values = |facts: &[PaymentFact]| -> Vec<String> {

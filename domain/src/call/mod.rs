@@ -8,7 +8,7 @@ mod function;
 pub use allowance::Allowance;
 pub use function::{Argument, Function, ValueSlot, ValueType};
 
-use crate::{Amount, Asset, Intent, Network, Refusal, Rule, Tokens};
+use crate::{Amount, Asset, Intent, Network, Refusal, Rule, Tokens, statement::Phrase};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -230,13 +230,18 @@ impl Call {
 
     /// Returns the name of each chosen value, and the value as people read it.
     pub fn readable_values(&self, network: Network, tokens: &Tokens) -> Vec<(&str, String)> {
-        let mut readable = Vec::new();
+        let values = self.value_phrases(network, tokens).into_iter();
+        values.map(|(name, value)| (name, value.to_string())).collect()
+    }
+
+    pub(crate) fn value_phrases(&self, network: Network, tokens: &Tokens) -> Vec<(&str, Phrase)> {
+        let mut phrases = Vec::new();
         for CallParameter { name, asset, .. } in self.function.parameters(network) {
-            let value = self.values.get(name).cloned().unwrap_or_default();
+            let value = self.values.get(name).map_or("", String::as_str);
             let quantity =
-                asset.and_then(|asset| Some(tokens.quantity(value.parse().ok()?, asset)));
-            readable.push((name, quantity.unwrap_or(value)));
+                asset.and_then(|asset| Some(Phrase::quantity(tokens, value.parse().ok()?, asset)));
+            phrases.push((name, quantity.unwrap_or_else(|| Phrase::untrusted(value))));
         }
-        readable
+        phrases
     }
 }

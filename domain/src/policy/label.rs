@@ -20,6 +20,11 @@ pub struct Label(String);
 pub struct LabelError(String);
 
 impl Label {
+    /// The label as it was written, unescaped.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
     /// What approvers read for an account's own address in the successor of a rotated wallet, which
     /// the allowlist doesn't have.
     pub(crate) fn own_at_successor() -> Self {

@@ -1,13 +1,12 @@
 //! The statement that an approver reads and signs whole. People who weren't there when the proposal
 //! was made must understand it within a minute.
 
-use super::{Answer, Names, ProposalContext};
+use super::{Answer, Message, Names, Phrase, ProposalContext, phrase};
 use crate::{
-    PersonId, State,
+    Head, PersonId, State,
     policy::{Quorum, Quorums},
     proposal::{Answers, Subject},
 };
-use std::fmt::Write as _;
 
 /// Returns the statement for an answer. `state` is the log at the time of the answer, because
 /// changes are shown against it.
@@ -24,37 +23,28 @@ pub fn approval(
         Answer::Decline => "DECLINE",
     };
     let names = Names { labels: &state.labels, last: opened.last_label };
-    let program = program_note(state, approver);
-    let mut text = String::from("Strongroom approval statement, version 1\n\n");
-    // Writing to a String does not fail.
-    let _ = write!(
-        text,
-        "I, approver {approver}{program},\n{verb} the following.\n\n{}\n\
-         Asked by:     {}\n{}\
-         Time lock:    {}\n\
-         Valid until:  {}\n\
-         Policy:       version {}\n\
-         Proposal:     {}\n\
-         Log:          {}\n\
-         Opened at:    entry {} with hash {}\n",
-        opened.subject.question().text(state, names),
-        asked_by(opened.maker),
-        needed_quorums(&opened.quorums),
-        time_lock(&opened.subject, opened.delay_s),
-        opened.expires_at,
-        opened.policy_version,
-        context.proposal,
-        context.log,
-        context.opened_at.position,
-        context.opened_at.leaf,
-    );
-    text
+    let Head { position, leaf } = context.opened_at;
+    Message::titled("Strongroom approval statement, version 1")
+        .line(phrase!("I, approver {}{},", approver, program_note(state, approver)))
+        .line(phrase!("{} the following.", verb))
+        .line("")
+        .and(opened.subject.question().text(state, names))
+        .line("")
+        .field("Asked by:", asked_by(opened.maker))
+        .and(needed_quorums(&opened.quorums))
+        .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
+        .field("Valid until:", opened.expires_at)
+        .field("Policy:", phrase!("version {}", opened.policy_version))
+        .field("Proposal:", context.proposal)
+        .field("Log:", context.log)
+        .field("Opened at:", phrase!("entry {} with hash {}", position, leaf))
+        .to_string()
 }
 
 /// Returns what an open or approved proposal asks, in the words that its approvers read.
 pub fn question(state: &State, answers: &Answers) -> String {
     let names = Names { labels: &state.labels, last: answers.opened.last_label };
-    answers.opened.subject.question().text(state, names)
+    answers.opened.subject.question().text(state, names).to_string()
 }
 
 /// Returns what follows the approver's id.
@@ -64,51 +54,44 @@ pub(super) fn program_note(state: &State, approver: PersonId) -> &'static str {
     if is_program { " (a program)" } else { "" }
 }
 
-pub(super) fn asked_by(id: PersonId) -> String {
+pub(super) fn asked_by(id: PersonId) -> Phrase {
     if id == PersonId::SERVER {
-        return "the server, because one of our wallets runs low".to_owned();
+        return phrase!("the server, because one of our wallets runs low");
     }
-    format!("person {id}")
+    phrase!("person {}", id)
 }
 
-fn needed_quorums(Quorums(parts): &Quorums) -> String {
-    let mut text = String::new();
+fn needed_quorums(Quorums(parts): &Quorums) -> Message {
+    let mut message = Message::default();
     for (number, Quorum { approvals, group }) in parts.iter().enumerate() {
         let title = if number == 0 { "Needs:" } else { "and:" };
-        let _ = writeln!(text, "{title:<14}{approvals} of {} approvers", group.len());
+        message = message.field(title, phrase!("{} of {} approvers", approvals, group.len()));
     }
-    text
+    message
 }
 
-pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> String {
+pub(super) fn time_lock(subject: &Subject, delay_s: u64) -> Phrase {
     let verb = if matches!(subject, Subject::PolicyChange(_)) { "veto" } else { "stop" };
     match delay_s {
-        0 => "none: it happens as soon as enough have approved".to_owned(),
+        0 => phrase!("none: it happens as soon as enough have approved"),
         seconds => {
             let delay = duration(seconds);
-            format!("{delay} after enough have approved; any officer can {verb} it until then")
+            phrase!("{} after enough have approved; any officer can {} it until then", delay, verb)
         }
     }
 }
 
 /// Formats a time such as `1 d 2 h (93600 s)`.
-pub(crate) fn duration(seconds: u64) -> String {
+pub(crate) fn duration(seconds: u64) -> Phrase {
+    if seconds < 60 {
+        return phrase!("{} s", seconds);
+    }
     let parts = [
         (seconds / 86_400, "d"),
         (seconds % 86_400 / 3_600, "h"),
         (seconds % 3_600 / 60, "min"),
         (seconds % 60, "s"),
     ];
-    let words: Vec<_> =
-        parts.iter().filter(|(n, _)| *n > 0).map(|(n, unit)| format!("{n} {unit}")).collect();
-    match words.as_slice() {
-        [] => "0 s".to_owned(),
-        [word] if word.ends_with(" s") => word.clone(),
-        _ => format!("{} ({seconds} s)", words.join(" ")),
-    }
-}
-
-/// Escapes what somebody wrote, so that every terminal shows it in the same way.
-pub(crate) fn escaped(text: &str) -> String {
-    text.escape_default().to_string()
+    let words = parts.iter().filter(|(n, _)| *n > 0).map(|(n, unit)| phrase!("{} {}", n, unit));
+    phrase!("{} ({} s)", Phrase::join(" ", words), seconds)
 }

@@ -1,21 +1,23 @@
 //! The texts that people and signers sign, and the check of their signatures. A signature always
-//! covers the whole text as it is shown.
+//! covers the whole text as it is shown. All of them are built with the writer in `message.rs`.
 
 mod approval;
 pub(crate) mod charter;
 mod facts;
 mod founding;
+mod message;
 pub(crate) mod policy;
 mod signer;
 mod together;
 
+pub(crate) use approval::duration;
 pub use approval::{approval, question};
-pub(crate) use approval::{duration, escaped};
 pub use facts::{
     clearance, client_status, evidence, list_read, observation, ownership, personal_data, price,
 };
 pub use founding::{founding, resumption};
-pub use policy::policy_facts;
+pub(crate) use message::{Message, MessageValue, Phrase, phrase};
+pub use policy::{PolicyDifference, policy_differences, policy_facts};
 pub use signer::{
     abstention, backup, confirmation, drill, epoch_confirmation, program, reserve_proof,
     spend_proof, visit,
@@ -80,7 +82,11 @@ pub struct ProposalContext {
 /// What the server signs when it sends entries to a signer. No checkpoint begins like this, because a checkpoint's first
 /// line is the log's name.
 pub fn head(log: LogId, name_number: u32, head: Head) -> String {
-    format!("Strongroom log head, version 1\n\nLog: {log}\nName: {name_number}\nEntry: {head}\n")
+    Message::titled("Strongroom log head, version 1")
+        .line(phrase!("Log: {}", log))
+        .line(phrase!("Name: {}", name_number))
+        .line(phrase!("Entry: {}", head))
+        .to_string()
 }
 
 /// Whether `key` is an Ed25519 public key that is not of small order (RFC 8032 §5.1.3).
@@ -147,19 +153,18 @@ pub(crate) struct Names<'a> {
 
 impl Names<'_> {
     /// The id, and then the label. The id comes first, because a label can contain any words.
-    pub(crate) fn id(self, what: Labelled) -> String {
-        what.id() + &self.label(what)
+    pub(crate) fn id(self, what: Labelled) -> Phrase {
+        phrase!("{}{}", what.id(), self.label(what))
     }
 
-    /// The label as an addition to the id. Empty if there is none.
-    pub(crate) fn label(self, what: Labelled) -> String {
-        let label = self.labels.after(self.last, what);
-        label.map_or_else(String::new, |label| format!(", known as {label}"))
+    /// The label as an addition to the id, if there is one.
+    pub(crate) fn label(self, what: Labelled) -> Option<Phrase> {
+        self.labels.after(self.last, what).map(|label| phrase!(", known as {}", label))
     }
 }
 
 /// Formats an amount for people. The policy in force knows every token that was ever admitted.
-pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> String {
+pub(crate) fn quantity(state: &State, amount: Amount, asset: Asset) -> Phrase {
     let tokens = state.policy().map(|policy| &policy.tokens);
-    tokens.unwrap_or(&Tokens::default()).quantity(amount, asset)
+    Phrase::quantity(tokens.unwrap_or(&Tokens::default()), amount, asset)
 }

@@ -1,53 +1,84 @@
 //! A policy in words, whole or compared with the one in force. The words explain what it does, and
 //! its hash says exactly which policy is meant.
 
-use super::approval::duration;
+use super::{Message, MessageValue, Phrase, duration, phrase};
 use crate::{
-    AccountId, Digest, Token, Tokens,
+    AccountId, Digest, Network, Token, Tokens,
     account::Account,
     policy::{
-        ClientRules, ComplianceRules, KeepYears, OwnNode, Policy, PolicyRule, Scope,
-        ScreeningOutcome, TravelRules, Upkeep, VelocityLimit, Visits,
+        ClientRules, ComplianceRules, Destination, KeepYears, ListRules, OwnNode, Policy,
+        PolicyRule, PriceSource, Scope, ScreeningOutcome, TravelRules, Upkeep, VelocityLimit,
+        Visits,
     },
 };
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    fmt::Write as _,
-};
+use serde::Serialize;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// The accounts of the log, to name an account's client.
 type Accounts = BTreeMap<AccountId, Account>;
 
+/// One part of a policy, such as a rule, a destination or a setting.
+#[derive(PartialEq)]
+struct Fact {
+    sentence: Phrase,
+    /// The part itself. Policies are compared by this too, so no wording can hide a change.
+    structure: Value,
+}
+
+/// All parts of a policy, by name. Names contain only validated values, so no two parts share one.
+#[derive(Default)]
+struct Facts(BTreeMap<Phrase, Fact>);
+
+/// A part in which two policies differ.
+struct Change {
+    name: Phrase,
+    before: Option<Phrase>,
+    after: Option<Phrase>,
+}
+
+/// A part in which two policies differ, in the words of the approval message.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct PolicyDifference {
+    /// The name of the part, such as `rule daily-limit`.
+    pub name: String,
+    /// `None` if the part is new.
+    pub before: Option<String>,
+    /// `None` if the part is removed.
+    pub after: Option<String>,
+}
+
 /// Lists what another policy would change. Everything else stays as it is.
-pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> String {
-    let mut text = format!("PUT IN FORCE  policy version {}\n", next.version);
-    let _ = writeln!(text, "Against version {}:", old.version);
-    let before = facts(accounts, old);
-    let after = facts(accounts, next);
-    let unchanged = after.iter().filter(|(key, value)| before.get(*key) == Some(value)).count();
-    let keys: BTreeSet<_> = before.keys().chain(after.keys()).collect();
-    for key in keys {
-        let _ = match (before.get(key), after.get(key)) {
-            (Some(old), None) => writeln!(text, "  - {key}: {old}"),
-            (None, Some(new)) => writeln!(text, "  + {key}: {new}"),
-            (Some(old), Some(new)) if old != new => {
-                writeln!(text, "  ! {key}: {old}\n    becomes: {new}")
-            }
-            (Some(_), Some(_)) | (None, None) => Ok(()),
+pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Message {
+    let after = Facts::new(accounts, next);
+    let changes = Facts::new(accounts, old).changes_to(&after);
+    let changed = changes.iter().filter(|change| change.after.is_some()).count();
+    let mut message = Message::default()
+        .field("PUT IN FORCE", phrase!("policy version {}", next.version))
+        .line(phrase!("Against version {}:", old.version));
+    for Change { name, before, after } in changes {
+        message = match (before, after) {
+            (Some(before), Some(after)) => message
+                .line(phrase!("  ! {}: {}", name, before))
+                .line(phrase!("    becomes: {}", after)),
+            (None, after) => message.line(phrase!("  + {}: {}", name, after)),
+            (before, None) => message.line(phrase!("  - {}: {}", name, before)),
         };
     }
-    let _ = writeln!(text, "  {unchanged} rules and facts stay as they are");
-    let _ = writeln!(text, "Policy hash:  SHA-256 {}", hash(next));
-    text
+    message
+        .line(phrase!(
+            "  {} rules and facts stay as they are",
+            after.0.len().saturating_sub(changed)
+        ))
+        .field("Policy hash:", phrase!("SHA-256 {}", hash(next)))
 }
 
 /// Lists a whole policy, one fact in each line. There are no accounts yet when a log is founded.
-pub(crate) fn whole(policy: &Policy) -> String {
-    let mut text = format!("  version {}\n", policy.version);
-    for (key, value) in facts(&Accounts::new(), policy) {
-        let _ = writeln!(text, "  {key}: {value}");
-    }
-    text
+pub(crate) fn whole(policy: &Policy) -> Message {
+    let facts = Facts::new(&Accounts::new(), policy).0.into_iter();
+    Message::default()
+        .line(phrase!("  version {}", policy.version))
+        .lines(facts.map(|(name, fact)| phrase!("  {}: {}", name, fact.sentence)))
 }
 
 /// SHA-256 of the policy's JSON, as it is in the log.
@@ -58,163 +89,276 @@ pub(super) fn hash(policy: &Policy) -> Digest {
 
 /// Returns the sentences that approvers read about a policy, each under its name. They name no account's client.
 pub fn policy_facts(policy: &Policy) -> BTreeMap<String, String> {
-    facts(&Accounts::new(), policy)
+    let facts = Facts::new(&Accounts::new(), policy).0.into_iter();
+    facts.map(|(name, fact)| (name.to_string(), fact.sentence.to_string())).collect()
 }
 
-/// Returns each fact of a policy under its name.
-fn facts(accounts: &Accounts, policy: &Policy) -> BTreeMap<String, String> {
-    let mut facts = allowlist(policy);
-    for rule in &policy.rules {
-        facts.insert(format!("rule {}", rule.id), describe_rule(&policy.tokens, rule));
-    }
-    if !policy.bookings.is_empty() {
-        let fact = format!("need {}, and have no limit", list(&policy.bookings));
-        facts.insert("bookings between accounts".to_owned(), fact);
-    }
-    for (network, blocks) in &policy.confirmations {
-        facts.insert(format!("final on {network}"), format!("after {blocks} blocks"));
-    }
-    for (network, blocks) in &policy.settled_after {
-        facts.insert(format!("settled on {network}"), format!("after {blocks} blocks"));
-    }
-    for (network, max) in &policy.cancellation_fees {
-        let max = policy.tokens.quantity(*max, network.native_asset());
-        facts.insert(format!("a cancellation on {network}"), format!("may cost at most {max}"));
-    }
-    for (asset, token) in &policy.tokens.0 {
-        let Token { id, decimals, min_sweep, closed } = token;
-        let closed = if *closed { "; closed, so nobody can pay it" } else { "" };
-        let least = policy.tokens.quantity(*min_sweep, *asset);
-        let has = if id.is_collection() {
-            "with all of its items".to_owned()
-        } else {
-            format!("with {decimals} decimals")
-        };
-        let fact = format!("{id} {has}, swept from {least} on{closed}");
-        facts.insert(format!("token {asset}"), fact);
-    }
-    upkeep(accounts, policy, &mut facts);
-    let lifetime = duration(policy.proposal_lifetime_s);
-    facts.insert("proposals stay open".to_owned(), format!("at most {lifetime}"));
-    if let Some(every_s) = policy.reserves_every_s {
-        let fact = format!("every {}", duration(every_s));
-        facts.insert("reserves are proven".to_owned(), fact);
-    }
-    if let Some(Visits { max_age_s, transfer_lifetime_s }) = policy.visits {
-        let age = duration(max_age_s);
-        let lifetime = duration(transfer_lifetime_s);
-        facts.insert("offline signers accept a log".to_owned(), format!("at most {age} old"));
-        facts.insert("cold transfers stay open".to_owned(), format!("at most {lifetime}"));
-    }
-    if let Some(rules) = &policy.compliance {
-        compliance(rules, &mut facts);
-    }
-    if let Some(source) = &policy.prices {
-        let fact = format!(
-            "in {} by ed25519 {}, good for {}",
-            source.currency,
-            source.key,
-            duration(source.max_age_s)
-        );
-        facts.insert("prices".to_owned(), fact);
-    }
-    facts
+/// Returns every part in which two policies differ, except for the version and the order of rules and destinations.
+pub fn policy_differences(old: &Policy, new: &Policy) -> Vec<PolicyDifference> {
+    let [old, new] = [old, new].map(|policy| Facts::new(&Accounts::new(), policy));
+    let difference = |Change { name, before, after }| PolicyDifference {
+        name: name.to_string(),
+        before: before.as_ref().map(Phrase::to_string),
+        after: after.as_ref().map(Phrase::to_string),
+    };
+    old.changes_to(&new).into_iter().map(difference).collect()
 }
 
-/// Returns a fact for each destination, or for each of its functions.
-fn allowlist(policy: &Policy) -> BTreeMap<String, String> {
-    let mut facts = BTreeMap::new();
-    for destination in &policy.destinations {
-        let whom =
-            if destination.address.is_any() { "anybody" } else { destination.address.as_str() };
-        let network = destination.network;
-        let known_as = format!("known as {}", destination.label);
-        for function in &destination.calls {
-            facts.insert(format!("may call {whom} on {network} with {function}"), known_as.clone());
+impl Facts {
+    /// Destructures the whole policy, so that a new field doesn't compile until approvers can see it.
+    fn new(accounts: &Accounts, policy: &Policy) -> Self {
+        let Policy {
+            version: _,
+            destinations,
+            rules,
+            bookings,
+            confirmations,
+            settled_after,
+            cancellation_fees,
+            tokens,
+            upkeep,
+            proposal_lifetime_s,
+            prices,
+            reserves_every_s,
+            visits,
+            compliance,
+        } = policy;
+        let mut facts = Self::default();
+        facts.add_allowlist(destinations, rules);
+        for rule in rules {
+            facts.add(phrase!("rule {}", rule.id), describe_rule(tokens, rule), rule);
         }
-        if destination.calls.is_empty() {
-            facts.insert(format!("may pay {whom} on {network}"), known_as);
+        if !bookings.is_empty() {
+            let need = phrase!("need {}", Phrase::join(", ", bookings));
+            facts.add(phrase!("bookings between accounts"), need, bookings);
+        }
+        for (stage, depths) in [("final", confirmations), ("settled", settled_after)] {
+            for (network, blocks) in depths {
+                facts.add(
+                    phrase!("{} on {}", stage, network),
+                    phrase!("after {} blocks", blocks),
+                    blocks,
+                );
+            }
+        }
+        for (network, max) in cancellation_fees {
+            let cost = phrase!(
+                "may cost at most {}",
+                Phrase::quantity(tokens, *max, network.native_asset())
+            );
+            facts.add(phrase!("a cancellation on {}", network), cost, max);
+        }
+        facts.add_tokens(tokens);
+        facts.add_upkeep(accounts, tokens, upkeep);
+        facts.add_duration("proposals stay open", "at most", *proposal_lifetime_s);
+        if let Some(every_s) = reserves_every_s {
+            facts.add_duration("reserves are proven", "every", *every_s);
+        }
+        if let Some(Visits { max_age_s, transfer_lifetime_s }) = visits {
+            let age = phrase!("at most {} old", duration(*max_age_s));
+            facts.add(phrase!("offline signers accept a log"), age, max_age_s);
+            facts.add_duration("cold transfers stay open", "at most", *transfer_lifetime_s);
+        }
+        if let Some(rules) = compliance {
+            facts.add_compliance(rules);
+        }
+        if let Some(PriceSource { key, currency, max_age_s }) = prices {
+            let source =
+                phrase!("in {} by ed25519 {}, good for {}", currency, key, duration(*max_age_s));
+            facts.add(phrase!("prices"), source, prices);
+        }
+        facts
+    }
+
+    fn add(&mut self, name: Phrase, sentence: Phrase, structure: &impl Serialize) {
+        // This doesn't fail, because all keys of a policy's maps are text.
+        let structure = serde_json::to_value(structure).unwrap_or_default();
+        self.0.insert(name, Fact { sentence, structure });
+    }
+
+    fn add_duration(&mut self, name: &'static str, bound: &'static str, seconds: u64) {
+        self.add(phrase!("{}", name), phrase!("{} {}", bound, duration(seconds)), &seconds);
+    }
+
+    fn changes_to(&self, next: &Self) -> Vec<Change> {
+        let names: BTreeSet<_> = self.0.keys().chain(next.0.keys()).collect();
+        let mut changes = Vec::new();
+        for name in names {
+            let facts = [self, next].map(|facts| facts.0.get(name));
+            let [before, after] = match facts {
+                [before, after] if before == after => continue,
+                // The sentence omits what has changed, so approvers get the parts themselves.
+                [Some(before), Some(after)] if before.sentence == after.sentence => {
+                    [before, after].map(|fact| Some(fact.with_structure()))
+                }
+                _ => facts.map(|fact| fact.map(|fact| fact.sentence.clone())),
+            };
+            changes.push(Change { name: name.clone(), before, after });
+        }
+        changes
+    }
+
+    /// Adds a fact for each destination, or for each of its functions.
+    ///
+    /// Rules select destinations by label, so a new label changes which rules apply although no rule changes. The fact
+    /// therefore lists the rules that select the destination, and those for `any` that it escapes by being listed.
+    fn add_allowlist(&mut self, destinations: &[Destination], rules: &[PolicyRule]) {
+        let mut rules_by_label = BTreeMap::<_, BTreeSet<_>>::new();
+        for rule in rules {
+            for label in &rule.scope.destinations {
+                rules_by_label.entry(label).or_default().insert(&rule.id);
+            }
+        }
+        let no_rules = BTreeSet::new();
+        let rules_for = |label| rules_by_label.get(label).unwrap_or(&no_rules);
+        let wildcards = destinations.iter().filter(|destination| destination.address.is_any());
+        let rules_for_any: BTreeMap<_, _> =
+            wildcards.map(|any| (any.network, rules_for(&any.label))).collect();
+        for Destination { network, address, label, calls } in destinations {
+            let own = rules_for(label);
+            let escaped =
+                rules_for_any.get(network).into_iter().flat_map(|any| any.difference(own));
+            let sentence = phrase!(
+                "known as {}{}{}",
+                label,
+                clause("; selected by rules", own),
+                clause("; EXEMPT from rules for other addresses:", escaped)
+            );
+            // With its space, `any address` can't be the spelling of an address.
+            let whom =
+                if address.is_any() { phrase!("any address") } else { phrase!("{}", address) };
+            for function in calls {
+                let name = phrase!("may call {} on {} with {}", whom, network, function);
+                self.add(name, sentence.clone(), label);
+            }
+            if calls.is_empty() {
+                self.add(phrase!("may pay {} on {}", whom, network), sentence, label);
+            }
         }
     }
-    facts
-}
 
-/// Adds what the server may do without approval, and what the institution's own node may.
-fn upkeep(accounts: &Accounts, policy: &Policy, facts: &mut BTreeMap<String, String>) {
-    for (network, Upkeep { account, cap, per_day, node }) in &policy.upkeep {
-        let claim = accounts.get(account).and_then(|account| account.claim().ok());
-        let client = claim.map_or_else(String::new, |claim| format!(" of client {}", claim.client));
-        let amount = |units| policy.tokens.quantity(units, network.native_asset());
-        let fact = format!(
-            "account {account}{client} can pay the fees of every client's tokens, and without approval {} \
-             for each move inside a wallet, {} a day",
-            amount(*cap),
-            amount(*per_day)
+    fn add_tokens(&mut self, tokens: &Tokens) {
+        for (asset, token @ Token { id, decimals, min_sweep, closed }) in &tokens.0 {
+            let closed = closed.then_some("; closed, so nobody can pay it");
+            let least = Phrase::quantity(tokens, *min_sweep, *asset);
+            let has = if id.is_collection() {
+                phrase!("with all of its items")
+            } else {
+                phrase!("with {} decimals", decimals)
+            };
+            let sentence = phrase!("{} {}, swept from {} on{}", id, has, least, closed);
+            self.add(phrase!("token {}", asset), sentence, token);
+        }
+    }
+
+    /// Adds what the server may do without approval, and what the institution's own node may.
+    fn add_upkeep(
+        &mut self,
+        accounts: &Accounts,
+        tokens: &Tokens,
+        upkeep: &BTreeMap<Network, Upkeep>,
+    ) {
+        for (network, Upkeep { account, cap, per_day, node }) in upkeep {
+            let claim = accounts.get(account).and_then(|account| account.claim().ok());
+            let amount = |units| Phrase::quantity(tokens, units, network.native_asset());
+            let sentence = phrase!(
+                "account {}{} can pay the fees of every client's tokens, and without approval {} \
+                 for each move inside a wallet, {} a day",
+                account,
+                claim.map(|claim| phrase!(" of client {}", claim.client)),
+                amount(*cap),
+                amount(*per_day)
+            );
+            self.add(phrase!("upkeep of {}", network), sentence, &(account, cap, per_day));
+            if let Some(OwnNode { funding, peers }) = node {
+                let peers = Phrase::join(", ", peers);
+                let sentence =
+                    phrase!("gets funds at {}, and may open channels to {}", funding, peers);
+                self.add(phrase!("own node on {}", network), sentence, node);
+            }
+        }
+    }
+
+    /// Adds what a policy says about compliance, besides its rules.
+    fn add_compliance(&mut self, rules: &ComplianceRules) {
+        let ComplianceRules { lists, keep_years, services, clients, travel_rule, sample } = rules;
+        let ListRules { need, max_age_s, names_at } = lists;
+        let sentence = phrase!(
+            "{} must be read every {}; people compare names that are alike by {} %",
+            Phrase::join(", ", need),
+            duration(*max_age_s),
+            names_at
         );
-        facts.insert(format!("upkeep of {network}"), fact);
-        if let Some(OwnNode { funding, peers }) = node {
-            let peers: Vec<_> = peers.iter().map(ToString::to_string).collect();
-            let fact =
-                format!("gets funds at {funding}, and may open channels to {}", peers.join(", "));
-            facts.insert(format!("own node on {network}"), fact);
+        self.add(phrase!("sanctions lists"), sentence, lists);
+        for (service, levels) in services {
+            let outcomes =
+                levels.iter().map(|(level, outcome)| phrase!("{} {}", level, outcome.name()));
+            let sentence = phrase!("{}; people review anything else", Phrase::join(", ", outcomes));
+            self.add(phrase!("answers of {}", service), sentence, levels);
+        }
+        let KeepYears { identity, travel_rule: messages, contact, reserves } = keep_years;
+        let sentence = phrase!(
+            "after a client leaves for {} years; travel rule {}, contact {}, proofs of reserves {}",
+            identity,
+            messages,
+            contact,
+            reserves
+        );
+        self.add(phrase!("personal data is kept"), sentence, keep_years);
+        if let Some(ClientRules { classes, server_admits_for_s }) = clients {
+            let alone = server_admits_for_s.map(|seconds| {
+                phrase!("; the compliance server admits to the first for {}", duration(seconds))
+            });
+            let classes = Phrase::join(", ", classes);
+            let sentence = phrase!("must be active, in one of the classes {}{}", classes, alone);
+            self.add(phrase!("clients"), sentence, clients);
+        }
+        if let Some(rules) = travel_rule {
+            self.add(phrase!("travel rule"), describe_travel_rule(rules), rules);
+        }
+        if let Some(sample) = sample {
+            let sentence =
+                phrase!("people review one in {} transfers and deposits without a doubt", sample);
+            self.add(phrase!("sample"), sentence, sample);
         }
     }
 }
 
-/// Adds what a policy says about compliance, besides its rules.
-fn compliance(rules: &ComplianceRules, facts: &mut BTreeMap<String, String>) {
-    let ComplianceRules { lists, keep_years, services, clients, travel_rule: travel_rules, sample } =
-        rules;
-    let fact = format!(
-        "{} must be read every {}; people compare names that are alike by {} %",
-        list(&lists.need),
-        duration(lists.max_age_s),
-        lists.names_at
-    );
-    facts.insert("sanctions lists".to_owned(), fact);
-    for (service, levels) in services {
-        let levels = levels.iter().map(|(level, outcome)| format!("{level} {}", outcome.name()));
-        let fact = format!("{}; people review anything else", list(levels));
-        facts.insert(format!("answers of {service}"), fact);
-    }
-    let KeepYears { identity, travel_rule, contact, reserves } = keep_years;
-    let fact = format!(
-        "after a client leaves for {identity} years; travel rule {travel_rule}, contact {contact}, \
-         proofs of reserves {reserves}"
-    );
-    facts.insert("personal data is kept".to_owned(), fact);
-    if let Some(ClientRules { classes, server_admits_for_s }) = clients {
-        let alone = server_admits_for_s.map(|seconds| {
-            format!("; the compliance server admits to the first for {}", duration(seconds))
-        });
-        let alone = alone.unwrap_or_default();
-        let fact = format!("must be active, in one of the classes {}{alone}", list(classes));
-        facts.insert("clients".to_owned(), fact);
-    }
-    if let Some(TravelRules { proof_days, near, near_days, far_days, unanswered }) = travel_rules {
-        let fact = format!(
-            "other institutions have {far_days} working days to answer, and {near_days} in {}; then \
-             {}; a proven address counts for {proof_days} days",
-            list(near),
-            if *unanswered == ScreeningOutcome::Refuse { "it is refused" } else { "people decide" },
-        );
-        facts.insert("travel rule".to_owned(), fact);
-    }
-    if let Some(sample) = sample {
-        let fact = format!("people review one in {sample} transfers and deposits without a doubt");
-        facts.insert("sample".to_owned(), fact);
+impl Fact {
+    fn with_structure(&self) -> Phrase {
+        phrase!("{}; exactly {}", self.sentence, self.structure.to_string())
     }
 }
 
-fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, demand }: &PolicyRule) -> String {
-    format!("{}{} ({})", demand.inner().text(tokens), describe_scope(tokens, scope), demand.kind())
+/// Returns `words` and a list, or nothing if the list is empty.
+fn clause(words: &'static str, values: impl IntoIterator<Item: MessageValue>) -> Option<Phrase> {
+    let list = Phrase::join(", ", values);
+    (!list.is_empty()).then(|| phrase!("{} {}", words, list))
 }
 
-fn list<T: ToString>(items: impl IntoIterator<Item = T>) -> String {
-    items.into_iter().map(|item| item.to_string()).collect::<Vec<_>>().join(", ")
+fn describe_travel_rule(rules: &TravelRules) -> Phrase {
+    let TravelRules { proof_days, near, near_days, far_days, unanswered } = rules;
+    let outcome = match unanswered {
+        ScreeningOutcome::Clear => "it is clear",
+        ScreeningOutcome::People => "people decide",
+        ScreeningOutcome::Refuse => "it is refused",
+    };
+    phrase!(
+        "other institutions have {} working days to answer, and {} in {}; then {}; a proven address \
+         counts for {} days",
+        far_days,
+        near_days,
+        Phrase::join(", ", near),
+        outcome,
+        proof_days
+    )
 }
 
-fn describe_scope(tokens: &Tokens, scope: &Scope) -> String {
+fn describe_rule(tokens: &Tokens, PolicyRule { id: _, scope, demand }: &PolicyRule) -> Phrase {
+    phrase!("{}{} ({})", demand.inner().text(tokens), describe_scope(tokens, scope), demand.kind())
+}
+
+fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {
     let Scope {
         assets,
         networks,
@@ -226,22 +370,16 @@ fn describe_scope(tokens: &Tokens, scope: &Scope) -> String {
         initiators,
         over,
     } = scope;
-    let mut text = String::new();
-    let mut only = |what: &str, names: String| {
-        if !names.is_empty() {
-            let _ = write!(text, "; only {what} {names}");
-        }
-    };
-    only("of", list(assets));
-    only("on", list(networks));
-    only("from wallets", list(wallets));
-    only("from tiers", list(wallet_tiers.iter().map(|tier| tier.name())));
-    only("for clients", list(clients));
-    only("for clients of class", list(classes));
-    only("to", list(destinations));
-    only("asked by", list(initiators));
-    if let Some(over) = over {
-        only("above", VelocityLimit::from(*over).text(tokens));
-    }
-    text
+    let clauses = [
+        clause("; only of", assets),
+        clause("; only on", networks),
+        clause("; only from wallets", wallets),
+        clause("; only from tiers", wallet_tiers.iter().map(|tier| tier.name())),
+        clause("; only for clients", clients),
+        clause("; only for clients of class", classes),
+        clause("; only to", destinations),
+        clause("; only asked by", initiators),
+        clause("; only above", over.map(|over| VelocityLimit::from(over).text(tokens))),
+    ];
+    Phrase::join("", clauses)
 }

@@ -1,21 +1,22 @@
 //! What signers sign with their identity keys.
 
-use super::approval::escaped;
+use super::{Message, phrase};
 use crate::{
     Bytes, Digest, KeyId, LogId, PersonId, SignerId, Timestamp, TransferId, WalletId,
     key::{BackedUp, RecoveryDrilled},
     reserves::Epoch,
     signer::{Running, Visited},
 };
-use std::fmt::Write as _;
 
 /// What a signer signs when it abstains from a transfer: it has signed no payment of it, and its
 /// journal forbids it to do so later.
 pub fn abstention(log: LogId, transfer: TransferId, signer: SignerId) -> String {
-    format!(
-        "Strongroom abstention, version 1\n\nI have signed no payment of this transfer, and never will. I may \
-         sign its cancellation.\nLog: {log}\nTransfer: {transfer}\nSigner: {signer}\n"
-    )
+    Message::titled("Strongroom abstention, version 1")
+        .line("I have signed no payment of this transfer, and never will. I may sign its cancellation.")
+        .line(phrase!("Log: {}", log))
+        .line(phrase!("Transfer: {}", transfer))
+        .line(phrase!("Signer: {}", signer))
+        .to_string()
 }
 
 /// What a signer signs when it has stored its share of a new key.
@@ -26,20 +27,22 @@ pub fn confirmation(
     public_key: &Bytes,
     public_package: &Bytes,
 ) -> String {
-    format!(
-        "Strongroom key confirmation, version 1\n\nLog: {log}\nKey: {key}\nSigner: {signer}\n\
-         Public key: {public_key}\nPublic package: SHA-256 {}\n",
-        Digest::of(public_package.as_slice())
-    )
+    Message::titled("Strongroom key confirmation, version 1")
+        .and(key_lines(log, key))
+        .line(phrase!("Signer: {}", signer))
+        .and(public_lines(public_key, public_package))
+        .to_string()
 }
 
 /// What a key signs to show that it can sign: SHA-256 of `strongroom/spend-proof/v1`, a zero byte
 /// and this text. No chain has a transaction with such a digest.
 pub fn spend_proof(log: LogId, key: KeyId, epoch: u32, public_key: &Bytes) -> String {
-    format!(
-        "Strongroom spend proof, version 1\n\nThis key can sign. It moves nothing.\nLog: {log}\n\
-         Key: {key}\nShares: {epoch}\nPublic key: {public_key}\n"
-    )
+    Message::titled("Strongroom spend proof, version 1")
+        .line("This key can sign. It moves nothing.")
+        .and(key_lines(log, key))
+        .line(phrase!("Shares: {}", epoch))
+        .line(phrase!("Public key: {}", public_key))
+        .to_string()
 }
 
 /// What a wallet's key signs in a proof of reserves, as a message in the form of its network.
@@ -49,86 +52,100 @@ pub fn reserve_proof(log: LogId, epoch: &Epoch, wallet: WalletId) -> Option<Stri
     let reserve = epoch.wallets.get(&wallet)?;
     let liabilities = epoch.liabilities()?;
     let block = reserve.block.as_ref()?;
-    // No line break at the end, because people may paste the text elsewhere to verify the signature.
-    Some(format!(
-        "Strongroom reserve proof, version 1\n\nThis key can spend what the wallet holds. It moves nothing.\n\
-         Log: {log}\nEpoch: {}\nLiabilities: {liabilities}\nWallet: {wallet}\nNetwork: {}\n\
-         Block: {} {}",
-        epoch.number,
-        reserve.network,
-        block.height,
-        escaped(&block.hash)
-    ))
+    let message = Message::titled("Strongroom reserve proof, version 1")
+        .line("This key can spend what the wallet holds. It moves nothing.")
+        .line(phrase!("Log: {}", log))
+        .line(phrase!("Epoch: {}", epoch.number))
+        .line(phrase!("Liabilities: {}", liabilities))
+        .line(phrase!("Wallet: {}", wallet))
+        .line(phrase!("Network: {}", reserve.network))
+        .line(phrase!("Block: {} {}", block.height, block.hash));
+    Some(message.without_last_line_feed())
 }
 
 /// What a signer signs when it has split its share among officers.
 pub fn backup(log: LogId, key: KeyId, backed_up: &BackedUp) -> String {
     let BackedUp { signer, epoch, taken_at, threshold, officers, commitment, signature: _ } =
         backed_up;
-    let mut text = format!(
-        "Strongroom share backup, version 1\n\nLog: {log}\nKey: {key}\nSigner: {signer}\n\
-         Shares: {epoch}\nTaken at: {taken_at}\nPieces needed: {threshold}\n{}",
-        numbered_officers(officers)
-    );
-    // Writing to a String does not fail.
-    for point in commitment {
-        let _ = writeln!(text, "Commitment: {point}");
-    }
-    text
+    Message::titled("Strongroom share backup, version 1")
+        .and(share_lines(log, key, *signer, *epoch, *taken_at))
+        .line(phrase!("Pieces needed: {}", threshold))
+        .and(numbered_officers(officers))
+        .lines(commitment.iter().map(|point| phrase!("Commitment: {}", point)))
+        .to_string()
 }
 
 /// What a signer signs after a drill, in which officers' pieces gave its share.
 pub fn drill(log: LogId, key: KeyId, drilled: &RecoveryDrilled) -> String {
     let RecoveryDrilled { signer, epoch, taken_at, officers, signature: _ } = drilled;
-    format!(
-        "Strongroom recovery drill, version 1\n\nThe pieces gave my share. Nothing was stored.\n\
-         Log: {log}\nKey: {key}\nSigner: {signer}\nShares: {epoch}\nTaken at: {taken_at}\n{}",
-        numbered_officers(officers)
-    )
+    Message::titled("Strongroom recovery drill, version 1")
+        .line("The pieces gave my share. Nothing was stored.")
+        .and(share_lines(log, key, *signer, *epoch, *taken_at))
+        .and(numbered_officers(officers))
+        .to_string()
 }
 
 /// What an offline signer signs at the end of a visit.
 pub fn visit(log: LogId, visited: &Visited) -> String {
     let Visited { signer, number, head, at, custodians, seal, running, answers, signature: _ } =
         visited;
-    let mut text = format!(
-        "Strongroom visit, version 1\n\nLog: {log}\nSigner: {signer}\nVisit: {number}\n\
-         Read up to: entry {} with leaf {}\nAt: {at}\nSeal: {}\n{}",
-        head.position,
-        head.leaf,
-        escaped(&seal.to_string()),
-        running_lines(running)
-    );
-    // Writing to a String does not fail.
-    for custodian in custodians {
-        let _ = writeln!(text, "Custodian: {custodian}");
-    }
     let answers = Digest::of(&serde_json::to_vec(answers).unwrap_or_default());
-    let _ = writeln!(text, "Answers: SHA-256 {answers}");
-    text
+    Message::titled("Strongroom visit, version 1")
+        .line(phrase!("Log: {}", log))
+        .line(phrase!("Signer: {}", signer))
+        .line(phrase!("Visit: {}", number))
+        .line(phrase!("Read up to: entry {} with leaf {}", head.position, head.leaf))
+        .line(phrase!("At: {}", at))
+        .line(phrase!("Seal: {}", seal))
+        .and(running_lines(running))
+        .lines(custodians.iter().map(|custodian| phrase!("Custodian: {}", custodian)))
+        .line(phrase!("Answers: SHA-256 {}", answers))
+        .to_string()
 }
 
 /// What a connected signer signs to say what it runs.
 pub fn program(log: LogId, signer: SignerId, running: &Running, at: Timestamp) -> String {
-    format!(
-        "Strongroom program report, version 1\n\nLog: {log}\nSigner: {signer}\nAt: {at}\n{}",
-        running_lines(running)
-    )
+    Message::titled("Strongroom program report, version 1")
+        .line(phrase!("Log: {}", log))
+        .line(phrase!("Signer: {}", signer))
+        .line(phrase!("At: {}", at))
+        .and(running_lines(running))
+        .to_string()
 }
 
-fn running_lines(running: &Running) -> String {
+fn running_lines(running: &Running) -> Message {
     let Running { program, hsm } = running;
-    // A label has no line breaks, so it can't add a line.
-    let hsm = hsm.as_ref().map_or_else(String::new, |hsm| format!("HSM: {hsm}\n"));
-    format!("Program: SHA-256 {program}\n{hsm}")
+    Message::default()
+        .line(phrase!("Program: SHA-256 {}", program))
+        .lines(hsm.iter().map(|hsm| phrase!("HSM: {}", hsm)))
 }
 
-fn numbered_officers(officers: &[PersonId]) -> String {
-    let mut text = String::new();
-    for (number, officer) in (1_u16..).zip(officers) {
-        let _ = writeln!(text, "Officer {number}: {officer}");
-    }
-    text
+fn key_lines(log: LogId, key: KeyId) -> Message {
+    Message::default().line(phrase!("Log: {}", log)).line(phrase!("Key: {}", key))
+}
+
+fn share_lines(
+    log: LogId,
+    key: KeyId,
+    signer: SignerId,
+    epoch: u32,
+    taken_at: Timestamp,
+) -> Message {
+    key_lines(log, key)
+        .line(phrase!("Signer: {}", signer))
+        .line(phrase!("Shares: {}", epoch))
+        .line(phrase!("Taken at: {}", taken_at))
+}
+
+fn public_lines(public_key: &Bytes, public_package: &Bytes) -> Message {
+    Message::default()
+        .line(phrase!("Public key: {}", public_key))
+        .line(phrase!("Public package: SHA-256 {}", Digest::of(public_package.as_slice())))
+}
+
+fn numbered_officers(officers: &[PersonId]) -> Message {
+    let numbered = officers.iter().zip(1_u16..);
+    Message::default().lines(numbered.map(|(officer, n)| phrase!("Officer {}: {}", n, officer)))
 }
 
 /// What a holder signs with its identity key, once it has stored its share of a new epoch.
@@ -140,9 +157,10 @@ pub fn epoch_confirmation(
     public_key: &Bytes,
     public_package: &Bytes,
 ) -> String {
-    format!(
-        "Strongroom epoch confirmation, version 1\n\nLog: {log}\nKey: {key}\nShares: {epoch}\n\
-         Signer: {signer}\nPublic key: {public_key}\nPublic package: SHA-256 {}\n",
-        Digest::of(public_package.as_slice())
-    )
+    Message::titled("Strongroom epoch confirmation, version 1")
+        .and(key_lines(log, key))
+        .line(phrase!("Shares: {}", epoch))
+        .line(phrase!("Signer: {}", signer))
+        .and(public_lines(public_key, public_package))
+        .to_string()
 }

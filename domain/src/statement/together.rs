@@ -2,19 +2,18 @@
 //! what all proposals have in common, and then the rest of each one, in the words of its own statement.
 
 use super::{
-    Names, ProposalContext,
+    Message, Names, Phrase, ProposalContext,
     approval::{asked_by, program_note, time_lock},
-    quantity,
+    phrase, quantity,
 };
 use crate::{
     PersonId, State, Sums,
     proposal::{Opened, Subject},
 };
-use std::fmt::Write as _;
 
 /// The lines of a proposal's own statement that are left out, because they warn of nothing. The hash of the entry that
 /// opened the proposal still covers them. `Unusual:` says that nothing is unusual, and warnings begin with `UNUSUAL:`.
-const LEFT_OUT: [&str; 3] = ["Transfer:", "Rules passed:", "Unusual:"];
+const LEFT_OUT: [&str; 4] = ["Invoice text:", "Transfer:", "Rules passed:", "Unusual:"];
 
 /// The lines that are written only once, if they are the same for all proposals.
 const MAY_BE_SHARED: [&str; 11] = [
@@ -40,70 +39,64 @@ pub struct ListedProposal<'a> {
 
 /// Returns the statement that approves all these proposals. `state` is the log at the time of the answer.
 pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: PersonId) -> String {
-    let count = list.len();
-    let program = program_note(state, approver);
-    let mut text = format!(
-        "Strongroom approval statement for several proposals, version 1\n\n\
-         I, approver {approver}{program},\nAPPROVE all of the following.\n\n\
-         Proposals:    {count}\n{}{}",
-        totals(state, list),
-        unusual_numbers(list),
-    );
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);
-    text.push_str("\nFor all of them\n");
-    // Writing to a String doesn't fail.
-    for line in &shared {
-        let _ = writeln!(text, "{line}");
-    }
-    if let Some(last) = list.iter().max_by_key(|listed| listed.opened.expires_at) {
-        let _ = writeln!(text, "Valid until:  {} at the latest", last.opened.expires_at);
-        let _ = writeln!(text, "Log:          {}", last.context.log);
-    }
+    let last = list.iter().max_by_key(|listed| listed.opened.expires_at);
+    let mut message =
+        Message::titled("Strongroom approval statement for several proposals, version 1")
+            .line(phrase!("I, approver {}{},", approver, program_note(state, approver)))
+            .line("APPROVE all of the following.")
+            .line("")
+            .field("Proposals:", list.len())
+            .and(totals(state, list))
+            .and(unusual_numbers(list))
+            .line("")
+            .line("For all of them")
+            .lines(&shared)
+            .fields(
+                "Valid until:",
+                last.map(|last| phrase!("{} at the latest", last.opened.expires_at)),
+            )
+            .fields("Log:", last.map(|last| last.context.log));
+    let is_own = |line: &&Phrase| {
+        !LEFT_OUT.iter().any(|name| line.starts_with(name)) && !shared.contains(line)
+    };
     for ((listed, description), number) in list.iter().zip(&descriptions).zip(1_usize..) {
-        let _ = writeln!(text, "\nNumber {number} of {count}");
-        let is_left_out = |line: &str| LEFT_OUT.iter().any(|name| line.starts_with(name));
-        for line in description.lines().filter(|line| !is_left_out(line) && !shared.contains(line))
-        {
-            let _ = writeln!(text, "{line}");
-        }
-        // Programs check this line. No label can contain a line break, so no other line can begin like it.
         let ProposalContext { proposal, opened_at, .. } = listed.context;
-        let _ = writeln!(
-            text,
-            "Proposal:     {proposal}, opened at entry {} with hash {}",
-            opened_at.position, opened_at.leaf
-        );
+        let entry = phrase!("entry {} with hash {}", opened_at.position, opened_at.leaf);
+        message = message
+            .line("")
+            .line(phrase!("Number {} of {}", number, list.len()))
+            .lines(description.as_lines().iter().filter(is_own))
+            // Auto-approvers parse this line.
+            .field("Proposal:", phrase!("{}, opened at {}", proposal, entry));
     }
-    text
+    message.to_string()
 }
 
 /// Returns all lines about one proposal.
-fn describe(state: &State, opened: &Opened) -> String {
+fn describe(state: &State, opened: &Opened) -> Message {
     let names = Names { labels: &state.labels, last: opened.last_label };
     let quorums = opened.quorums.0.iter();
-    let needs: Vec<_> =
-        quorums.map(|quorum| format!("{} of {}", quorum.approvals, quorum.group.len())).collect();
-    format!(
-        "{}Asked by:     {}\nNeeds:        {} approvers\nTime lock:    {}\n",
-        opened.subject.question().text(state, names),
-        asked_by(opened.maker),
-        needs.join(" and "),
-        time_lock(&opened.subject, opened.delay_s),
-    )
+    let needs = quorums.map(|quorum| phrase!("{} of {}", quorum.approvals, quorum.group.len()));
+    let question = opened.subject.question().text(state, names);
+    question
+        .field("Asked by:", asked_by(opened.maker))
+        .field("Needs:", phrase!("{} approvers", Phrase::join(" and ", needs)))
+        .field("Time lock:", time_lock(&opened.subject, opened.delay_s))
 }
 
-fn shared_lines(descriptions: &[String]) -> Vec<&str> {
+fn shared_lines(descriptions: &[Message]) -> Vec<&Phrase> {
     let Some((first, others)) = descriptions.split_first() else { return Vec::new() };
-    let is_shared = |line: &&str| {
+    let is_shared = |line: &&Phrase| {
         MAY_BE_SHARED.iter().any(|name| line.starts_with(name))
-            && others.iter().all(|other| other.lines().any(|other_line| other_line == *line))
+            && others.iter().all(|other| other.as_lines().contains(line))
     };
-    first.lines().filter(is_shared).collect()
+    first.as_lines().iter().filter(is_shared).collect()
 }
 
 /// Returns a line for each asset that is paid, that fees can cost, and that is booked.
-fn totals(state: &State, list: &[ListedProposal<'_>]) -> String {
+fn totals(state: &State, list: &[ListedProposal<'_>]) -> Message {
     let mut paid = Sums::new();
     let mut fees = Sums::new();
     let mut booked = Sums::new();
@@ -122,20 +115,15 @@ fn totals(state: &State, list: &[ListedProposal<'_>]) -> String {
             }
         }
     }
-    let mut text = String::new();
-    for (title, sums) in
-        [("Pays in all:", paid), ("Fees at most:", fees), ("Books in all:", booked)]
-    {
-        for (asset, sum) in sums {
-            // Writing to a String doesn't fail.
-            let _ = writeln!(text, "{title:<14}{} of {asset}", quantity(state, sum, asset));
-        }
-    }
-    text
+    let total = |(asset, sum)| phrase!("{} of {}", quantity(state, sum, asset), asset);
+    Message::default()
+        .fields("Pays in all:", paid.into_iter().map(total))
+        .fields("Fees at most:", fees.into_iter().map(total))
+        .fields("Books in all:", booked.into_iter().map(total))
 }
 
 /// Returns a line that points to the payments with a warning, so that nobody overlooks one in a long list.
-fn unusual_numbers(list: &[ListedProposal<'_>]) -> String {
+fn unusual_numbers(list: &[ListedProposal<'_>]) -> Message {
     let mut numbers = Vec::new();
     for (listed, number) in list.iter().zip(1_usize..) {
         if let Subject::Transfer(transfer) = &listed.opened.subject
@@ -143,11 +131,11 @@ fn unusual_numbers(list: &[ListedProposal<'_>]) -> String {
                 || transfer.intent.to_contract
                 || transfer.intent.call.is_some())
         {
-            numbers.push(number.to_string());
+            numbers.push(number);
         }
     }
     if numbers.is_empty() {
-        return "Unusual:      nothing that the log knows of\n".to_owned();
+        return Message::default().field("Unusual:", "nothing that the log knows of");
     }
-    format!("UNUSUAL:      see number {}\n", numbers.join(", "))
+    Message::default().field("UNUSUAL:", phrase!("see number {}", Phrase::join(", ", numbers)))
 }

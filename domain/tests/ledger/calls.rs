@@ -59,7 +59,7 @@ fn admitting() -> Book {
 fn call(n: u8, at: &str, function: &str, values: &[(&str, &str)]) -> Intent {
     let values = values.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect();
     let call = Some(Box::new(Call { function: function.parse().unwrap(), values }));
-    Intent { destination: address(at), call, ..intent(n, ETH_WALLET, 0) }
+    Intent { destination: address(at), call, to_contract: true, ..intent(n, ETH_WALLET, 0) }
 }
 
 fn paying(amount: u128, intent: Intent) -> Intent {

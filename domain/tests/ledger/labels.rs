@@ -92,8 +92,8 @@ fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     let before = book.statement(transfer_proposal(1), ANN, Answer::Approve);
     for line in [
-        format!("\nFrom wallet:  {LTC_WALLET}, known as Hot Litecoin\n"),
-        format!("\nOf client:    {CLIENT}, known as Example Ltd\n"),
+        format!("\nFrom wallet:  {LTC_WALLET}, known as \"Hot Litecoin\"\n"),
+        format!("\nOf client:    {CLIENT}, known as \"Example Ltd\"\n"),
         format!("\nFor account:  {LTC_ACCOUNT}\n"),
     ] {
         assert!(before.contains(&line), "{line}: {before}");
@@ -106,5 +106,5 @@ fn a_statement_shows_the_labels_of_when_its_proposal_was_opened() {
     book.approve(transfer_proposal(1), &[ANN, BEN]);
     book.put(book.request(2, LTC_WALLET, 1_000)).unwrap();
     let after = book.statement(transfer_proposal(2), ANN, Answer::Approve);
-    assert!(after.contains("known as Payouts\n") && after.contains("known as Somebody else\n"));
+    assert!(after.contains("known as Payouts\n") && after.contains("known as \"Somebody else\"\n"));
 }

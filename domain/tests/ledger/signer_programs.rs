@@ -145,7 +145,7 @@ fn approvers_are_warned_if_no_signer_is_left() {
     let mut book = admitted();
     book.put(propose(&book, 2, Subject::People(admit(&[NEW])))).unwrap();
     let text = book.statement(proposal_id(2), ANN, Answer::Approve);
-    assert!(text.contains("release 1, run by 4 of 4 signers"), "{text}");
+    assert!(text.contains("\"release 1\", run by 4 of 4 signers"), "{text}");
     assert!(text.contains("WARNING: no signer"), "{text}");
     update_first(&mut book);
     let text = book.statement(proposal_id(2), ANN, Answer::Approve);
@@ -162,7 +162,7 @@ fn a_quarantined_signer_cannot_change_the_statement() {
     book.put(quarantine(1)).unwrap();
     book.put(propose(&book, 2, Subject::People(admit(&[OLD, NEW])))).unwrap();
     let text = book.statement(proposal_id(2), ANN, Answer::Approve);
-    assert!(text.contains("release 1, run by 3 of 3 signers"), "{text}");
+    assert!(text.contains("\"release 1\", run by 3 of 3 signers"), "{text}");
     update_first(&mut book);
     assert_eq!(book.statement(proposal_id(2), ANN, Answer::Approve), text);
 }

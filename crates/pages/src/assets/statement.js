@@ -3,10 +3,11 @@
 // What no label can contain (`domain/src/policy/label.rs`), but for line ends.
 const HIDDEN = /(?![\n ])[\p{Cc}\p{Z}\p{Default_Ignorable_Code_Point}\u2800\ufff9-\ufffb]/u;
 
+const unquoted = (label) => label.replace(/^"(.*)"$/, "$1");
 const squeezed = (text) => text.replace(/\s+/g, "");
 
 // The lines of a payment that only its exact text has, as in `statement.rs`. Every other line must be on the page.
-const FOLDED = ["Fee from", "From wallet", "For account", "Ordered on", "Transfer", "Rules passed", "Unusual"];
+const FOLDED = ["Invoice text", "Fee from", "From wallet", "For account", "Ordered on", "Transfer", "Rules passed", "Unusual"];
 // What is requested begins in this line, and a payment's values begin in this column.
 const FIRST_LINE = 5;
 const VALUE_COLUMN = 14;
@@ -30,7 +31,8 @@ function isVisible(element) {
 /// What the page must show for a line of a payment: amounts without last zeros and bracket, the client without its id, times to the minute.
 function shortened(name, value) {
   if (name === "UNUSUAL") return value.replace(/ only since (\S{10})T(\d\d:\d\d)\S*$/, " only since $1 $2 UTC");
-  if (name === "Of client") return value.replace(/^.*?, known as /, "");
+  if (name === "Of client") return unquoted(value.replace(/^.*?, known as /, ""));
+  if (name === "Known as") return unquoted(value);
   const isAmount = name === "PAY" || name === "Fee at most" || (name.startsWith("{") && value.includes(" ("));
   if (!isAmount) return value;
   const [padded, ...unit] = value.split(" (")[0].split(" ");

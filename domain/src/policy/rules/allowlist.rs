@@ -48,11 +48,11 @@ impl RuleKind for Allowlist {
         Some(answer.with_input("label", label).with_input("since", since))
     }
 
-    fn text(&self, _: &Tokens) -> String {
+    fn text(&self, _: &Tokens) -> Phrase {
         match self.cooling_off_s {
-            0 => "goes to the allowlist only".to_owned(),
+            0 => phrase!("goes to the allowlist only"),
             seconds => {
-                format!("goes to the allowlist only, to new entries after {}", duration(seconds))
+                phrase!("goes to the allowlist only, to new entries after {}", duration(seconds))
             }
         }
     }

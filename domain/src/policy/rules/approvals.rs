@@ -17,8 +17,8 @@ impl RuleKind for Approvals {
         Some(RuleAnswer { require: self.require.clone(), ..RuleAnswer::pass(reason) })
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        format!("needs {}", describe(&self.require, "nobody"))
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("needs {}", describe(&self.require, "nobody"))
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -54,9 +54,8 @@ pub(super) fn read_requirements(texts: &[String]) -> Result<Vec<Requirement>, Qu
     texts.iter().map(|text| text.parse()).collect()
 }
 
-pub(super) fn describe(require: &[Requirement], if_empty: &str) -> String {
-    let parts: Vec<_> = require.iter().map(ToString::to_string).collect();
-    if parts.is_empty() { if_empty.to_owned() } else { parts.join(" and ") }
+pub(super) fn describe(require: &[Requirement], if_empty: &'static str) -> Phrase {
+    Phrase::join(" and ", require).or(if_empty)
 }
 
 /// Checks that each group is named once, and asked for 1 to 10 approvals.

@@ -46,15 +46,16 @@ impl RuleKind for Cleared {
         Some(RuleAnswer { cleared: Some(self.clone()), ..RuleAnswer::pass(reason) })
     }
 
-    fn text(&self, _: &Tokens) -> String {
+    fn text(&self, _: &Tokens) -> Phrase {
         let Self { check, max_age_s } = self;
         if let Check::Observers(_) = check {
-            return format!(
-                "observers ({check}) must see deposits, the end of payments, and reserves on their chain"
+            return phrase!(
+                "observers ({}) must see deposits, the end of payments, and reserves on their chain",
+                check
             );
         }
         let age = duration(*max_age_s);
-        format!("compliance must clear it ({check}), and signers accept that for {age}")
+        phrase!("compliance must clear it ({}), and signers accept that for {}", check, age)
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {

@@ -15,8 +15,8 @@ impl RuleKind for Delay {
         Some(RuleAnswer { delay_s: seconds, ..RuleAnswer::pass(reason) })
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        format!("waits {} once approved", duration(self.seconds))
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("waits {} once approved", duration(self.seconds))
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {

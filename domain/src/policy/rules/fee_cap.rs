@@ -28,9 +28,10 @@ impl RuleKind for FeeCap {
         Some(RuleAnswer::new(cap <= *max, reason).with_input("fee-cap", &cap))
     }
 
-    fn text(&self, tokens: &Tokens) -> String {
+    fn text(&self, tokens: &Tokens) -> Phrase {
         let Self { asset, max } = *self;
-        format!("may offer its network at most {} of {asset}", tokens.quantity(max, asset))
+        let max = Phrase::quantity(tokens, max, asset);
+        phrase!("may offer its network at most {} of {}", max, asset)
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {

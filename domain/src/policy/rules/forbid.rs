@@ -9,8 +9,8 @@ impl RuleKind for Forbid {
         Some(RuleAnswer::refuse("the policy forbids it"))
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        "is forbidden".to_owned()
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("is forbidden")
     }
 }
 

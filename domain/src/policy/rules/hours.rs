@@ -44,19 +44,19 @@ impl RuleKind for Hours {
         let (day, minute) = day_and_minute(at);
         let reason = format!(
             "asked for on {} at {}, the rule allows {} from {} to {} UTC",
-            names([&day]).to_lowercase(),
+            day.name(),
             MinuteOfDay(minute),
-            names(&self.days).to_lowercase(),
+            names(&self.days).to_string().to_lowercase(),
             MinuteOfDay(self.from_minute),
             MinuteOfDay(self.to_minute)
         );
         Some(RuleAnswer::new(self.is_open(day, minute), reason).with_input("at", &at))
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        let from = MinuteOfDay(self.from_minute);
-        let to = MinuteOfDay(self.to_minute);
-        format!("only on {} from {from} to {to} UTC", names(&self.days))
+    fn text(&self, _: &Tokens) -> Phrase {
+        let from = MinuteOfDay(self.from_minute).to_string();
+        let to = MinuteOfDay(self.to_minute).to_string();
+        phrase!("only on {} from {} to {} UTC", names(&self.days), from, to)
     }
 
     fn check(&self, _: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -129,12 +129,12 @@ impl Hours {
     }
 }
 
-fn names<'a>(days: impl IntoIterator<Item = &'a Day>) -> String {
+fn names<'a>(days: impl IntoIterator<Item = &'a Day>) -> Phrase {
     let capitalised = |day: &Day| {
         let (first, rest) = day.name().split_at(1);
         first.to_ascii_uppercase() + rest
     };
-    days.into_iter().map(capitalised).collect::<Vec<_>>().join(", ")
+    Phrase::join(", ", days.into_iter().map(capitalised))
 }
 
 fn minutes_of_week() -> impl Iterator<Item = (Day, u16)> {

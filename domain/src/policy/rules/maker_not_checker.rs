@@ -9,8 +9,8 @@ impl RuleKind for MakerNotChecker {
         Some(RuleAnswer::pass("whoever asks does not approve: it holds always"))
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        "who asks does not approve".to_owned()
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("who asks does not approve")
     }
 }
 

@@ -37,7 +37,7 @@ mod prelude {
             Evaluation, FindingKind, Label, Policy, PolicyRule, QuantityError, Requirement,
             RuleAnswer, Scope, Span, check, evaluate::fits, lint, quantity::read_asset_amount,
         },
-        statement::duration,
+        statement::{Phrase, duration, phrase},
         wallet::Tier,
     };
     pub(super) use serde::{Deserialize, Serialize};
@@ -54,7 +54,7 @@ pub(crate) trait RuleKind {
     /// Returns what approvers read before they sign the policy.
     ///
     /// It must name a limit's asset in full, because several networks have coins with the same symbol.
-    fn text(&self, tokens: &Tokens) -> String;
+    fn text(&self, tokens: &Tokens) -> Phrase;
 
     /// Checks the parameters when somebody proposes the policy.
     fn check(&self, _policy: &Policy, _scope: &Scope) -> Result<(), Refusal> {

@@ -23,12 +23,12 @@ impl RuleKind for Compromise {
         None
     }
 
-    fn text(&self, _: &Tokens) -> String {
+    fn text(&self, _: &Tokens) -> Phrase {
         let consequence = match self.answer {
             OnCompromise::Refresh => "the others may go on with new shares",
             OnCompromise::Rotate => "everything goes to another key",
         };
-        format!("once a holder of its wallet's key is not trusted, {consequence}")
+        phrase!("once a holder of its wallet's key is not trusted, {}", consequence)
     }
 
     fn check(&self, _: &Policy, scope: &Scope) -> Result<(), Refusal> {

@@ -13,8 +13,8 @@ impl RuleKind for OwnWallets {
         })
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        "goes to another wallet of ours".to_owned()
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("goes to another wallet of ours")
     }
 }
 

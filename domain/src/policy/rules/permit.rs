@@ -12,8 +12,8 @@ impl RuleKind for Permit {
         Some(RuleAnswer::pass(format!("{asset} may be paid")).with_input("asset", &asset))
     }
 
-    fn text(&self, _: &Tokens) -> String {
-        "may be asked for".to_owned()
+    fn text(&self, _: &Tokens) -> Phrase {
+        phrase!("may be asked for")
     }
 
     fn lint(&self, policy: &Policy, rule: &PolicyRule) -> Vec<(FindingKind, String)> {

@@ -84,21 +84,17 @@ impl RuleKind for Tiers {
         Some(answer.with_input("measured", &measured))
     }
 
-    fn text(&self, tokens: &Tokens) -> String {
+    fn text(&self, tokens: &Tokens) -> Phrase {
         let step = |Step { up_to, require, delay_s }: &Step| {
             let limit = match self.measure {
-                Measure::AssetAmount(asset) => tokens.quantity(*up_to, asset),
-                Measure::ReferenceValue => format!("a value of {up_to} minor units"),
+                Measure::AssetAmount(asset) => Phrase::quantity(tokens, *up_to, asset),
+                Measure::ReferenceValue => phrase!("a value of {} minor units", up_to),
             };
-            let waits = match delay_s {
-                0 => String::new(),
-                seconds => format!(" and waits {}", duration(*seconds)),
-            };
-            format!("up to {limit} needs {}{waits}", describe(require, "nobody"))
+            let waits = (*delay_s > 0).then(|| phrase!(" and waits {}", duration(*delay_s)));
+            phrase!("up to {} needs {}{}", limit, describe(require, "nobody"), waits)
         };
-        let steps: Vec<_> = self.steps.iter().map(step).collect();
-        let asset = self.only_asset().map(|asset| format!("; the steps are for {asset}"));
-        format!("{}; more is refused{}", steps.join(", "), asset.unwrap_or_default())
+        let asset = self.only_asset().map(|asset| phrase!("; the steps are for {}", asset));
+        phrase!("{}; more is refused{}", Phrase::join(", ", self.steps.iter().map(step)), asset)
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {

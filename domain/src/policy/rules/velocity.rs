@@ -117,7 +117,7 @@ impl RuleKind for Velocity {
         Some(answer.with_input("before", &before).with_input("with", &with_this))
     }
 
-    fn text(&self, tokens: &Tokens) -> String {
+    fn text(&self, tokens: &Tokens) -> Phrase {
         let per = match self.per {
             LimitPer::Wallet => "wallet",
             LimitPer::Client => "client",
@@ -126,7 +126,7 @@ impl RuleKind for Velocity {
             LimitPer::All => "institution",
         };
         let window = duration(self.window_s);
-        format!("within {window}, per {per}, at most {}", self.max.text(tokens))
+        phrase!("within {}, per {}, at most {}", window, per, self.max.text(tokens))
     }
 
     fn check(&self, policy: &Policy, _: &Scope) -> Result<(), Refusal> {
@@ -183,13 +183,13 @@ impl RuleParameters for Velocity {
 }
 
 impl VelocityLimit {
-    pub(crate) fn text(self, tokens: &Tokens) -> String {
+    pub(crate) fn text(self, tokens: &Tokens) -> Phrase {
         match self {
             Self::Amount { asset, units } => {
-                format!("{} of {asset}", tokens.quantity(units, asset))
+                phrase!("{} of {}", Phrase::quantity(tokens, units, asset), asset)
             }
-            Self::Value { minor_units } => format!("a value of {minor_units} minor units"),
-            Self::Count { transfers } => format!("{transfers} transfers"),
+            Self::Value { minor_units } => phrase!("a value of {} minor units", minor_units),
+            Self::Count { transfers } => phrase!("{} transfers", transfers),
         }
     }
 }

@@ -41,20 +41,20 @@ impl RuleKind for WalletCeiling {
         Some(RuleAnswer::new(amount <= *max, reason).with_input("amount", &amount))
     }
 
-    fn text(&self, tokens: &Tokens) -> String {
-        let quantity = |amount| tokens.quantity(amount, self.asset);
-        let refill = if self.low.is_zero() {
-            String::new()
-        } else {
-            format!("; below {}, a quorum is asked to refill it from there", quantity(self.low))
-        };
-        format!(
+    fn text(&self, tokens: &Tokens) -> Phrase {
+        let Self { asset, max, keep, low, colder } = *self;
+        let quantity = |amount| Phrase::quantity(tokens, amount, asset);
+        let refill = (!low.is_zero()).then(|| {
+            phrase!("; below {}, a quorum is asked to refill it from there", quantity(low))
+        });
+        phrase!(
             "its wallet holds at most {} of {}; above that, all but {} goes to wallet {}, and \
-             nobody approves it{refill}",
-            quantity(self.max),
-            self.asset,
-            quantity(self.keep),
-            self.colder
+             nobody approves it{}",
+            quantity(max),
+            asset,
+            quantity(keep),
+            colder,
+            refill
         )
     }
 

@@ -65,12 +65,12 @@ impl Question for Abandon {
         self.excluded_by.is_none()
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let text = match &self.excluded_by {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        let message = match &self.excluded_by {
             None => cancellation(state, self.transfer),
             Some(foreign) => exclusion(state, self.transfer, foreign),
         };
-        text + &payment_under_way(state, names, self.transfer)
+        message.and(payment_under_way(state, names, self.transfer))
     }
 }
 
@@ -119,52 +119,46 @@ impl ForeignTransaction {
     }
 }
 
-fn cancellation(state: &State, id: TransferId) -> String {
-    let mut text = String::from(
-        "GIVE UP       a payment under way, by a transaction that makes it impossible\n\
-         Goes back:    what it would have spent, less that transaction's fee, to its wallet\n",
-    );
-    let charter = state.charter.in_force().ok();
-    let request = state.transfer(id).request();
-    if let Some((charter, request)) = charter.zip(request) {
-        let approved = request.intent.fee_cap;
-        let native = request.intent.network().native_asset();
-        let most = charter.policy.cancellation_cap(&request.intent);
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "Fee at most:  {}", quantity(state, most, native));
-        if most > approved {
-            let approved = quantity(state, approved, native);
-            let _ = writeln!(text, "              the institution pays what is above {approved}");
-        }
-    }
-    text
+fn cancellation(state: &State, id: TransferId) -> Message {
+    let message = Message::default()
+        .field("GIVE UP", "a payment under way, by a transaction that makes it impossible")
+        .field(
+            "Goes back:",
+            "what it would have spent, less that transaction's fee, to its wallet",
+        );
+    let Some((policy, request)) = state.policy().ok().zip(state.transfer(id).request()) else {
+        return message;
+    };
+    let approved = request.intent.fee_cap;
+    let native = request.intent.network().native_asset();
+    let most = policy.cancellation_cap(&request.intent);
+    let excess =
+        phrase!("the institution pays what is above {}", quantity(state, approved, native));
+    message
+        .field("Fee at most:", quantity(state, most, native))
+        .fields("", (most > approved).then_some(excess))
 }
 
 /// Describes how others have made a payment impossible. Asks approvers to check everything with
 /// their own node, because the server could lie. If the payment still confirms, it can happen twice.
-fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> String {
+fn exclusion(state: &State, id: TransferId, foreign: &ForeignTransaction) -> Message {
     let request = state.transfer(id).request();
     let holding = request.and_then(|request| state.holding(request.intent.wallet).ok());
     let balance = holding.and_then(|holding| holding.funds.balance().ok());
     let reserved = balance.and_then(|balance| balance.reserved.get(&id));
-    let spent = match reserved.and_then(|reserved| reserved.account_nonce) {
-        Some(nonce) => format!("account nonce {nonce}"),
-        None => foreign.utxos.iter().map(ToString::to_string).collect::<Vec<_>>().join(", "),
-    };
-    let next_nonce = foreign.next_nonce.map_or_else(String::new, |next| {
-        format!("Next nonce:   {next}, because others have used all below it\n")
-    });
+    let nonce = reserved.and_then(|reserved| reserved.account_nonce);
+    let nonce = nonce.map(|nonce| phrase!("account nonce {}", nonce));
+    let utxos = foreign.utxos.iter().map(|utxo| phrase!("{}", utxo));
+    let next_nonce = |next| phrase!("{}, because others have used all below it", next);
     // A transaction that a restored log has lost may pay only some of a batch's members.
     let is_batch = request.is_some_and(transfer::TransferRequest::is_batch);
     let must_not = if is_batch { "make any of the payments below" } else { "be this payment" };
-    format!(
-        "GIVE UP       a payment under way that others have made impossible\n\
-         By:           transaction {}, which this log didn't make\n\
-         Which spent:  {spent}\n\
-         Goes back:    all that is set aside for the payment, so it can be asked for again\n\
-         {next_nonce}\
-         CHECK FIRST:  all of this, with a node of your own; the transaction must be final, and \
-         must not {must_not}\n",
-        foreign.transaction,
-    )
+    let check = "all of this, with a node of your own; the transaction must be final, and must not";
+    Message::default()
+        .field("GIVE UP", "a payment under way that others have made impossible")
+        .field("By:", phrase!("transaction {}, which this log didn't make", foreign.transaction))
+        .field("Which spent:", Phrase::join(", ", nonce.into_iter().chain(utxos)))
+        .field("Goes back:", "all that is set aside for the payment, so it can be asked for again")
+        .fields("Next nonce:", foreign.next_nonce.map(next_nonce))
+        .field("CHECK FIRST:", phrase!("{} {}", check, must_not))
 }

@@ -22,15 +22,15 @@ impl Question for AcceptList {
         ask(Stream::Lists, &state.lists, accept)
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> String {
+    fn text(&self, state: &State, _: Names<'_>) -> Message {
         let last_read = state.lists.known().get(&self.list);
         let entries = last_read.map_or(0, |last_read| last_read.entries);
-        format!(
-            "ACCEPT A LIST that is older than the last file, or lacks many of its {entries} entries\n\
-             List:         {}\n\
-             File:         SHA-256 {}\n\
-             CHECK FIRST:  with whoever publishes it, that it is complete\n",
-            self.list, self.sha256
-        )
+        let flaw =
+            phrase!("that is older than the last file, or lacks many of its {} entries", entries);
+        Message::default()
+            .field("ACCEPT A LIST", flaw)
+            .field("List:", &self.list)
+            .field("File:", phrase!("SHA-256 {}", self.sha256))
+            .field("CHECK FIRST:", "with whoever publishes it, that it is complete")
     }
 }

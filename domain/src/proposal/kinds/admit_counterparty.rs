@@ -9,14 +9,20 @@ impl Question for Counterparty {
         ask(Stream::Counterparties, &state.counterparties, admit)
     }
 
-    fn text(&self, _: &State, _: Names<'_>) -> String {
+    fn text(&self, _: &State, _: Names<'_>) -> Message {
         let Self { lei, name, country, host, tls_key, form, review_by } = self;
-        format!(
-            "ADMIT         another institution, which then gets names of clients who pay its clients\n\
-             Institution:  {name}\nLEI:          {lei}\nCountry:      {country}\nHost:         {host}\n\
-             TLS key:      SHA-256 {tls_key}\nReads:        IVMS 101 of {}\nReview by:    {review_by}\n\
-             CHECK FIRST:  with the institution, that host and TLS key are its own\n",
-            form.name(),
-        )
+        Message::default()
+            .field(
+                "ADMIT",
+                "another institution, which then gets names of clients who pay its clients",
+            )
+            .field("Institution:", name)
+            .field("LEI:", lei)
+            .field("Country:", country)
+            .field("Host:", host)
+            .field("TLS key:", phrase!("SHA-256 {}", tls_key))
+            .field("Reads:", phrase!("IVMS 101 of {}", form.name()))
+            .field("Review by:", review_by)
+            .field("CHECK FIRST:", "with the institution, that host and TLS key are its own")
     }
 }

@@ -190,30 +190,27 @@ impl Question for Booking {
         taken.chain(given).collect()
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let mut text = format!(
-            "BOOK          from {} accounts to {}, without a transaction on any chain\n{}",
-            self.from.len(),
-            self.to.len(),
-            order_lines(&self.reference, self.ordered)
-        );
-        // Writing to a String doesn't fail.
-        for (asset, sum) in self.moved(state) {
-            let _ = writeln!(text, "In all:       {}", quantity(state, sum, asset));
-        }
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
+        let leg = |title: &'static str, (&account, &amount): (&AccountId, &Amount)| {
+            let claim = state.claim(account).ok();
+            let client = claim.map(|claim| names.id(Labelled::Client(claim.client)));
+            Message::default()
+                .field(title, claim.map(|claim| with_asset(amount, claim.asset)))
+                .field("  Account:", names.id(Labelled::Account(account)))
+                .field("  Of client:", client)
+        };
+        let sides = phrase!("from {} accounts to {}", self.from.len(), self.to.len());
+        let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
+        let message = Message::default()
+            .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
+            .and(order_lines(&self.reference, self.ordered))
+            .fields("In all:", totals);
         if self.accounts() > Self::MAX_LISTED {
-            text.push_str("Accounts:     too many to list here. The entry below has them\n");
-            return text;
+            return message.field("Accounts:", "too many to list here. The entry below has them");
         }
-        for (title, side) in [("From:", &self.from), ("To:", &self.to)] {
-            for (&account, &amount) in side {
-                let Ok(claim) = state.claim(account) else { continue };
-                let _ = writeln!(text, "{title:<14}{}", quantity(state, amount, claim.asset));
-                let _ = writeln!(text, "  Account:    {}", names.id(Labelled::Account(account)));
-                let _ =
-                    writeln!(text, "  Of client:  {}", names.id(Labelled::Client(claim.client)));
-            }
-        }
-        text
+        message
+            .and(self.from.iter().map(|debit| leg("From:", debit)).collect())
+            .and(self.to.iter().map(|credit| leg("To:", credit)).collect())
     }
 }

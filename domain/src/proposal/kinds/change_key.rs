@@ -2,7 +2,8 @@
 
 use super::prelude::*;
 use crate::{
-    key::{ActiveKey, ChangeCommand, Command, KeyChange},
+    SignerId,
+    key::{ActiveKey, ChangeCommand, Command, Joining, KeyChange},
     transfer,
 };
 
@@ -21,39 +22,38 @@ impl Question for KeyChange {
         state.ask_key(self.key, Command::Change(ChangeCommand::Fail { reason: reason.to_owned() }))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let mut text = format!("CHANGE SHARES of key {}, whose public key stays\n", self.key);
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        let mut message = Message::default()
+            .field("CHANGE SHARES", phrase!("of key {}, whose public key stays", self.key));
         if let Ok(active) = state.key(self.key).existing() {
-            // Writing to a String doesn't fail.
-            let _ = write!(
-                text,
-                "Protocol:     {}\nPublic key:   {}\nTo sign:      {} holders, as before\n{}",
-                active.plan.protocol.name(),
-                active.public_key,
-                active.plan.threshold,
-                list_holders(names, active, self),
-            );
+            message = message
+                .field("Protocol:", active.plan.protocol.name())
+                .field("Public key:", &active.public_key)
+                .field("To sign:", phrase!("{} holders, as before", active.plan.threshold))
+                .and(list_holders(names, active, self));
         }
-        text + "Useless then: every share and backup of before, theirs who stay too\n"
+        message.field(
+            "Old shares:",
+            "don't combine with new ones, but enough old shares or backup shards still give the key: destroy them",
+        )
     }
 }
 
 /// Lists who stays, who goes and who joins.
-fn list_holders(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> String {
-    let mut text = String::new();
-    for signer in active.holders.values() {
-        let word = if change.dropped.contains(signer) { "No longer:" } else { "Stays:" };
-        let _ = writeln!(text, "{word:<14}signer {}", names.id(Labelled::Signer(*signer)));
-    }
-    if let Some(joining) = change.joining {
-        let joins = names.id(Labelled::Signer(joining.signer));
-        let _ = writeln!(text, "Joins:        signer {joins}");
-        if change.helpers.is_empty() {
-            let lost = active.holders.get(&joining.index);
-            let backup = lost.and_then(|lost| active.backups.get(lost));
-            let needed = backup.map_or(0, |backup| backup.threshold);
-            let _ = writeln!(text, "Its share:    from a backup, of {needed} officers' pieces");
-        }
-    }
-    text
+fn list_holders(names: Names<'_>, active: &ActiveKey, change: &KeyChange) -> Message {
+    let KeyChange { key: _, dropped, joining, helpers } = change;
+    let signer = |id: &SignerId| phrase!("signer {}", names.id(Labelled::Signer(*id)));
+    let staying = active.holders.values().filter(|holder| !dropped.contains(holder));
+    let message = Message::default()
+        .fields("Stays:", staying.map(signer))
+        .fields("No longer:", dropped.iter().map(signer))
+        .fields("Helps:", helpers.iter().map(signer));
+    let Some(Joining { signer: joins, index }) = joining else { return message };
+    let backup = active.holders.get(index).and_then(|lost| active.backups.get(lost));
+    let needed = backup.map_or(0, |backup| backup.threshold);
+    let restored = phrase!("from a backup, of {} officers' pieces", needed);
+    message
+        .field("Joins:", signer(joins))
+        .field("As number:", index)
+        .fields("Its share:", helpers.is_empty().then_some(restored))
 }

@@ -30,17 +30,16 @@ impl Question for ProposedClearance {
         clearance::approve(state, approved.id, self)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { about, check, record } = self;
-        let text = format!(
-            "CLEAR         what a check of compliance leaves open, so that it can go on\n\
-             Check:        {check}\n\
-             Record:       {record}\n"
-        );
+        let message = Message::default()
+            .field("CLEAR", "what a check of compliance leaves open, so that it can go on")
+            .field("Check:", check)
+            .field("Record:", record);
         match about {
-            About::Transfer(id) => text + &payment_under_way(state, names, *id),
-            About::Deposit(id) => text + &deposit_facts(state, names, *id),
-            About::Address { .. } => format!("{text}About:        {about}\n"),
+            About::Transfer(id) => message.and(payment_under_way(state, names, *id)),
+            About::Deposit(id) => message.and(deposit_facts(state, names, *id)),
+            About::Address { .. } => message.field("About:", about),
         }
     }
 }

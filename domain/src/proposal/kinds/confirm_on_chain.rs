@@ -38,65 +38,69 @@ impl Question for ConfirmOnChain {
         Ok(observers::record(ObservedBy::Officers(approved.id), [self.fact].into()))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { fact, content } = *self;
         let details = match fact {
             _ if fact_content(state, fact) != Some(content) => {
-                "DECLINE:      the log says something else about it now\n".to_owned()
+                Message::default().field("DECLINE:", "the log says something else about it now")
             }
             ChainFact::Deposit(id) => {
-                deposit_facts(state, names, id) + &block_and_senders(state, id)
+                deposit_facts(state, names, id).and(block_and_senders(state, id))
             }
             ChainFact::Difference(id) => surplus_facts(state, names, id).unwrap_or_default(),
             ChainFact::Paid(id) => confirmed_payment(state, id),
             ChainFact::Unpaid { transfer, .. } => {
-                payment_under_way(state, names, transfer) + &transactions(state, transfer)
+                payment_under_way(state, names, transfer).and(transactions(state, transfer))
             }
-            ChainFact::Reserve { .. } => String::new(),
+            ChainFact::Reserve { .. } => Message::default(),
         };
-        format!(
-            "CONFIRM       instead of the observers, that {fact}\n\
-             CHECK FIRST:  all of this, with a node or an explorer that the server doesn't control\n\
-             {details}Content:      {content}\n"
-        )
+        Message::default()
+            .field("CONFIRM", phrase!("instead of the observers, that {}", fact))
+            .field(
+                "CHECK FIRST:",
+                "all of this, with a node or an explorer that the server doesn't control",
+            )
+            .and(details)
+            .field("Content:", content)
     }
 }
 
-fn block_and_senders(state: &State, id: DepositId) -> String {
-    let Some(seen) = state.deposit(id).seen() else { return String::new() };
-    let mut text = format!("Block:        {} {}\n", seen.block.height, escaped(&seen.block.hash));
-    for sender in seen.senders.iter().flatten() {
-        let ours =
-            state.network_of(seen.wallet).filter(|network| state.is_own_address(*network, sender));
-        let warning = if ours.is_some() { ", WHICH IS AN ADDRESS OF OURS" } else { "" };
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "From:         {sender}{warning}");
-    }
-    text
+fn block_and_senders(state: &State, id: DepositId) -> Message {
+    let Some(seen) = state.deposit(id).seen() else { return Message::default() };
+    let network = state.network_of(seen.wallet);
+    let senders = seen.senders.iter().flatten().map(|sender| {
+        let is_ours = network.is_some_and(|network| state.is_own_address(network, sender));
+        phrase!("{}{}", sender, is_ours.then_some(", WHICH IS AN ADDRESS OF OURS"))
+    });
+    Message::default()
+        .field("Block:", phrase!("{} {}", seen.block.height, seen.block.hash))
+        .fields("From:", senders)
 }
 
-fn confirmed_payment(state: &State, id: TransferId) -> String {
-    let Some(Transfer::Confirmed(payment)) = state.transfers.get(&id) else { return String::new() };
+fn confirmed_payment(state: &State, id: TransferId) -> Message {
+    let Some(Transfer::Confirmed(payment)) = state.transfers.get(&id) else {
+        return Message::default();
+    };
     let network = payment.attempts.request.intent.network();
     let Confirmed { transaction, block, fee, .. } = &payment.confirmed;
-    format!(
-        "Succeeded:    transaction {}\nOn:           {network}\nBlock:        {} {}\nFee:          {}\n",
-        escaped(transaction),
-        block.height,
-        escaped(&block.hash),
-        quantity(state, *fee, network.native_asset()),
-    )
+    Message::default()
+        .field("Succeeded:", phrase!("transaction {}", transaction))
+        .field("On:", network)
+        .field("Block:", phrase!("{} {}", block.height, block.hash))
+        .field("Fee:", quantity(state, *fee, network.native_asset()))
 }
 
 /// Lists the signed transactions. The server may hide others, so approvers must look at the destination too.
-fn transactions(state: &State, id: TransferId) -> String {
+fn transactions(state: &State, id: TransferId) -> Message {
     let attempts = state.transfer(id).attempts();
-    let mut text = String::new();
+    let mut message = Message::default();
     for attempt in attempts.into_iter().flat_map(|attempts| attempts.complete.values()) {
         let is_cancellation = attempt.returns == Some(ReturnPurpose::Cancellation);
-        let purpose = if is_cancellation { "Cancellation:" } else { "Transaction: " };
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "{purpose} {}", escaped(&attempt.signed.transaction));
+        let purpose = if is_cancellation { "Cancellation:" } else { "Transaction:" };
+        message = message.field(purpose, &attempt.signed.transaction);
     }
-    text + "Also check:   that no other transaction has made this payment, and that none still can\n"
+    message.field(
+        "Also check:",
+        "that no other transaction has made this payment, and that none still can",
+    )
 }

@@ -56,10 +56,10 @@ impl Question for CreditDifference {
         Ok(closed.and(custody::credit_at_once(state, &seen)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let facts = difference_facts(state, names, self.difference, self.amount);
-        let facts = facts.unwrap_or_else(|| "CREDIT        nothing: it is closed\n".to_owned());
-        format!("{facts}Difference:   {}\n", self.difference)
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        difference_facts(state, names, self.difference, self.amount)
+            .unwrap_or_else(|| Message::default().field("CREDIT", "nothing: it is closed"))
+            .field("Difference:", self.difference)
     }
 }
 
@@ -71,7 +71,7 @@ fn difference_facts(
     names: Names<'_>,
     id: DifferenceId,
     amount: Amount,
-) -> Option<String> {
+) -> Option<Message> {
     let difference = state.reconciliation.get(id)?;
     let DifferenceKind::Balance { wallet, asset, ledger, chain, address, block } = &difference.kind
     else {
@@ -83,31 +83,29 @@ fn difference_facts(
     let owner = holding.addresses.get(address)?.account?;
     let account = credited_account(state, owner, asset).ok()?;
     let client = state.claim(owner).ok()?.client;
-    Some(format!(
-        "CREDIT        {}\n\
-         To account:   {}\n\
-         Of client:    {}\n\
-         Because:      it reached the client's address, and no transaction to it shows that\n\
-         Address:      {address}\n\
-         On:           {}\n\
-         In wallet:    {}\n\
-         Chain has:    {} after block {}\n\
-         Log has:      {}\n\
-         Found at:     {}\n",
-        quantity(state, amount, asset),
-        names.id(Labelled::Account(account)),
-        names.id(Labelled::Client(client)),
-        holding.network,
-        names.id(Labelled::Wallet(*wallet)),
-        quantity(state, *chain, asset),
-        block.height,
-        quantity(state, *ledger, asset),
-        difference.at,
-    ))
+    let message = Message::default()
+        .field("CREDIT", quantity(state, amount, asset))
+        .field("To account:", names.id(Labelled::Account(account)))
+        .field("Of client:", names.id(Labelled::Client(client)))
+        .field("Because:", "it reached the client's address, and no transaction to it shows that")
+        .field("Address:", address)
+        .field("On:", holding.network)
+        .field("In wallet:", names.id(Labelled::Wallet(*wallet)))
+        .field(
+            "Chain has:",
+            phrase!("{} after block {}", quantity(state, *chain, asset), block.height),
+        )
+        .field("Log has:", quantity(state, *ledger, asset))
+        .field("Found at:", difference.at);
+    Some(message)
 }
 
 /// Describes the whole surplus of a difference, as a quorum could credit it.
-pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DifferenceId) -> Option<String> {
+pub(super) fn surplus_facts(state: &State, names: Names<'_>, id: DifferenceId) -> Option<Message> {
     let Gap::More(surplus) = state.reconciliation.get(id)?.kind.gap() else { return None };
-    Some(format!("Then a quorum can\n{}", difference_facts(state, names, id, surplus)?))
+    Some(
+        Message::default()
+            .line("Then a quorum can")
+            .and(difference_facts(state, names, id, surplus)?),
+    )
 }

@@ -28,7 +28,7 @@ impl Question for KeyCeremony {
         state.ask_key(self.plan.key, Command::Fail { reason: reason.to_owned() })
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> String {
+    fn text(&self, _: &State, names: Names<'_>) -> Message {
         match self.plan.protocol.custody() {
             Custody::Cosigners => multisig(names, &self.plan, &self.cosigners),
             Custody::Shares | Custody::Whole => ceremony(names, &self.plan),
@@ -36,43 +36,28 @@ impl Question for KeyCeremony {
     }
 }
 
-fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> String {
-    let mut text = format!(
-        "MAKE A KEY    {}\nProtocol:     {}\nTo sign:      {} of {} signers\n",
-        plan.key,
-        plan.protocol.name(),
-        plan.threshold,
-        plan.participants.len()
-    );
-    for signer in &plan.participants {
-        let _ = writeln!(text, "Held by:      signer {}", names.id(Labelled::Signer(*signer)));
-    }
-    text
+fn ceremony(names: Names<'_>, plan: &CeremonyPlan) -> Message {
+    let holders = plan.participants.iter().map(|signer| names.id(Labelled::Signer(*signer)));
+    Message::default()
+        .field("MAKE A KEY", plan.key)
+        .field("Protocol:", plan.protocol.name())
+        .field("To sign:", phrase!("{} of {} signers", plan.threshold, plan.participants.len()))
+        .fields("Held by:", holders.map(|holder| phrase!("signer {}", holder)))
 }
 
 /// Lists every cosigner, because as many of them as must sign can spend without this log.
-fn multisig(names: Names<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> String {
+fn multisig(names: Names<'_>, plan: &CeremonyPlan, cosigners: &[Cosigner]) -> Message {
     let total = plan.participants.len().saturating_add(cosigners.len());
-    let mut text = format!(
-        "MAKE A KEY OF COSIGNERS    {}\nProtocol:     {}\nTo sign:      {} of {total} cosigners\n",
-        plan.key,
-        plan.protocol.name(),
-        plan.threshold,
-    );
-    for signer in &plan.participants {
+    let signers = plan.participants.iter().map(|signer| {
         let label = names.label(Labelled::Signer(*signer));
-        let _ = writeln!(text, "Cosigner:     signer {signer}, with a key that it makes{label}");
-    }
-    for cosigner in cosigners {
-        let name = escaped(&cosigner.name.to_string());
-        let key = escaped(&cosigner.key);
-        let _ = writeln!(text, "Cosigner:     {name}, with {key}");
-    }
-    if cosigners.len() >= usize::from(plan.threshold) {
-        let _ = writeln!(
-            text,
-            "Beware:       those that are no signers can spend without approvals in this log"
-        );
-    }
-    text
+        phrase!("signer {}, with a key that it makes{}", signer, label)
+    });
+    let external = cosigners.iter().map(|Cosigner { name, key }| phrase!("{}, with {}", name, key));
+    let warning = "those that are no signers can spend without approvals in this log";
+    Message::default()
+        .line(phrase!("MAKE A KEY OF COSIGNERS    {}", plan.key))
+        .field("Protocol:", plan.protocol.name())
+        .field("To sign:", phrase!("{} of {} cosigners", plan.threshold, total))
+        .fields("Cosigner:", signers.chain(external))
+        .fields("Beware:", (cosigners.len() >= usize::from(plan.threshold)).then_some(warning))
 }

@@ -49,7 +49,7 @@ use crate::{
     decision::{Decided, Events},
     key::KeyChange,
     policy::{Policy, Quorums},
-    statement::Names,
+    statement::{Message, Names},
     transfer::Command,
     wallet::Rotation,
 };
@@ -63,10 +63,9 @@ mod prelude {
         decision::{Decided, Events, ask},
         labels::Labelled,
         policy::Quorums,
-        statement::{Names, escaped, quantity},
+        statement::{Message, Names, Phrase, phrase, quantity},
     };
     pub(super) use serde::{Deserialize, Serialize};
-    pub(super) use std::fmt::Write as _;
 }
 
 macro_rules! proposal_kinds {
@@ -195,6 +194,6 @@ pub(crate) trait Question {
         Ok(Events::default())
     }
 
-    /// Returns what approvers read and sign. It must be possible to understand without the log.
-    fn text(&self, state: &State, names: Names<'_>) -> String;
+    /// Returns what approvers read and sign. It must show every field, and be understandable without the log.
+    fn text(&self, state: &State, names: Names<'_>) -> Message;
 }

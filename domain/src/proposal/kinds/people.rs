@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     Bytes, Digest, PersonId,
-    charter::{CharterInForce, Command, Machine, PeopleChange, PeopleChanged, Role},
+    charter::{CharterInForce, Command, Machine, PeopleChange, PeopleChanged},
     policy::Label,
     statement::charter::{describe_key, describe_person, governance, witnesses},
 };
@@ -23,79 +23,75 @@ impl Question for PeopleChange {
         state.ask_charter(Command::ChangePeople(changed))
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> String {
-        let charter = state.charter.in_force();
-        charter.map_or_else(|_| self.name().to_owned(), |charter| describe(state, charter, self))
+    fn text(&self, state: &State, _: Names<'_>) -> Message {
+        state.charter.in_force().map(|charter| describe(state, charter, self)).unwrap_or_default()
     }
 }
 
-fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> String {
+fn describe(state: &State, charter: &CharterInForce, change: &PeopleChange) -> Message {
+    let message = Message::default();
     match change {
         PeopleChange::Enrol(person) => {
-            format!("ENROL         a person\n{}", describe_person(person))
+            message.field("ENROL", "a person").and(describe_person(person))
         }
-        PeopleChange::Remove { person } => {
-            format!(
-                "REMOVE        a person, who has these rights today\n{}",
-                present_rights(charter, *person)
-            )
-        }
+        PeopleChange::Remove { person } => message
+            .field("REMOVE", "a person, who has these rights today")
+            .and(present_rights(charter, *person)),
         PeopleChange::ChangeRights { person, roles, groups } => {
-            let mut text = format!("CHANGE RIGHTS of person {person}\n");
             let before = charter.people.get(person);
             let (had, was_in) = before
                 .map(|person| (person.roles.clone(), person.groups.clone()))
                 .unwrap_or_default();
-            list_changes(&mut text, "role", &had, roles, |role| role.name().to_owned());
-            list_changes(&mut text, "group", &was_in, groups, ToString::to_string);
-            text
+            message
+                .field("CHANGE RIGHTS", phrase!("of person {}", person))
+                .and(list_changes(&had, roles, |role| phrase!("role {}", role.name())))
+                .and(list_changes(&was_in, groups, |group| phrase!("group {}", group)))
         }
-        PeopleChange::AddKey { person, key } => {
-            format!("ADD A KEY     to approve with, of person {person}\n{}", describe_key(key))
-        }
-        PeopleChange::RemoveKey { person, key } => {
-            format!("REMOVE A KEY  of person {person}\n  public key {key}\n")
-        }
-        PeopleChange::Invite { person, invitation } => format!(
-            "INVITE        person {person} to enrol a sign-in credential\n  \
-             invitation with SHA-256 {invitation}\n{}",
-            present_rights(charter, *person)
-        ),
+        PeopleChange::AddKey { person, key } => message
+            .field("ADD A KEY", phrase!("to approve with, of person {}", person))
+            .and(describe_key(key)),
+        PeopleChange::RemoveKey { person, key } => message
+            .field("REMOVE A KEY", phrase!("of person {}", person))
+            .line(phrase!("  public key {}", key)),
+        PeopleChange::Invite { person, invitation } => message
+            .field("INVITE", phrase!("person {} to enrol a sign-in credential", person))
+            .line(phrase!("  invitation with SHA-256 {}", invitation))
+            .and(present_rights(charter, *person)),
         PeopleChange::EnrolMachine(machine) => {
-            format!("ENROL         a machine\n{}", describe_machine(machine))
+            message.field("ENROL", "a machine").and(describe_machine(machine))
         }
-        PeopleChange::RemoveMachine { machine } => {
-            let description =
-                charter.machines.get(machine).map(describe_machine).unwrap_or_default();
-            format!("REMOVE        the machine {machine}\n{description}")
-        }
-        PeopleChange::ChangeGovernance(next) => {
-            let mut text = String::from("CHANGE WHO MUST AGREE\n");
-            let _ = write!(text, "today:\n{}", governance(&charter.governance));
-            let _ = write!(text, "from then on:\n{}", governance(next));
-            text
-        }
+        PeopleChange::RemoveMachine { machine } => message
+            .field("REMOVE", phrase!("the machine {}", machine))
+            .and(charter.machines.get(machine).map(describe_machine).unwrap_or_default()),
+        PeopleChange::ChangeGovernance(next) => before_and_after(
+            "CHANGE WHO MUST AGREE",
+            governance(&charter.governance),
+            governance(next),
+        ),
         PeopleChange::ChangeWitnesses(next) => {
             let next = CharterInForce { witnessing: next.clone(), ..charter.clone() };
-            let mut text = String::from("CHANGE WHO COSIGNS THE LOG\n");
-            let _ = write!(text, "today:\n{}", witnesses(charter));
-            let _ = write!(text, "from then on:\n{}", witnesses(&next));
-            text
+            before_and_after("CHANGE WHO COSIGNS THE LOG", witnesses(charter), witnesses(&next))
         }
         PeopleChange::ChangePrograms { programs } => describe_programs(state, charter, programs),
-        PeopleChange::ChangeEdition { edition } => format!(
-            "CHANGE THE RULES OF THE LOG\ntoday:\n  edition {}\nfrom then on:\n  edition {edition}\n\
-             There is no way back. Every server, signer, observer and audit tool needs release {edition}.0 or newer,\n\
-             also signers without a network. The CHANGELOG of that release says which rules change.\n",
-            charter.edition
-        ),
-        PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => format!(
-            "CHANGE THE KEYS THAT SIGN THE LOG\ntoday:\n{}from then on:\n{}\
-             The log gets a new name. Its outside witnesses and auditors need its new policy.\n",
+        PeopleChange::ChangeEdition { edition } => describe_edition(charter.edition, *edition),
+        PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 } => before_and_after(
+            "CHANGE THE KEYS THAT SIGN THE LOG",
             describe_log_keys(&charter.log_key, &charter.log_key_ml_dsa_44),
-            describe_log_keys(log_key, log_key_ml_dsa_44)
-        ),
+            describe_log_keys(log_key, log_key_ml_dsa_44),
+        )
+        .line("The log gets a new name. Its outside witnesses and auditors need its new policy."),
     }
+}
+
+fn before_and_after(title: &'static str, before: Message, after: Message) -> Message {
+    Message::default().line(title).line("today:").and(before).line("from then on:").and(after)
+}
+
+fn describe_edition(current: u32, next: u32) -> Message {
+    let edition = |number: u32| Message::default().line(phrase!("  edition {}", number));
+    before_and_after("CHANGE THE RULES OF THE LOG", edition(current), edition(next))
+        .line("There is no way back. Every server, observer, audit tool and signer, air-gapped ones included,")
+        .line("needs a release that supports this edition. Its changelog lists the rules that change.")
 }
 
 /// Lists the admitted programs with the number of signers that run them, and warns of signers that would get no work.
@@ -103,7 +99,7 @@ fn describe_programs(
     state: &State,
     charter: &CharterInForce,
     next: &BTreeMap<Digest, Label>,
-) -> String {
+) -> Message {
     // A hacked signer could name another program every few seconds, so that each statement is out of date before it is
     // signed. A quarantine stops that.
     let signers = charter.signers.keys().filter_map(|id| state.signers.get(id));
@@ -111,77 +107,64 @@ fn describe_programs(
     let running: Vec<Digest> =
         trusted.iter().filter_map(|signer| Some(signer.running.as_ref()?.program)).collect();
     let total = trusted.len();
-    let mut text = String::from("CHANGE WHICH PROGRAMS SIGNERS MAY RUN\n");
-    for (title, programs) in [("today", &charter.programs), ("from then on", next)] {
-        let _ = writeln!(text, "{title}:");
-        if programs.is_empty() {
-            text.push_str("  any program\n");
-        }
+    let list = |programs: &BTreeMap<Digest, Label>| {
+        let mut message = Message::default().lines(programs.is_empty().then_some("  any program"));
         for (program, name) in programs {
             let count = running.iter().filter(|other| *other == program).count();
-            let _ = writeln!(
-                text,
-                "  SHA-256 {program}\n    {name}, run by {count} of {total} signers"
-            );
+            message = message.line(phrase!("  SHA-256 {}", program)).line(phrase!(
+                "    {}, run by {} of {} signers",
+                name,
+                count,
+                total
+            ));
         }
-    }
+        message
+    };
+    let title = "CHANGE WHICH PROGRAMS SIGNERS MAY RUN";
+    let message = before_and_after(title, list(&charter.programs), list(next));
     let admitted = running.iter().filter(|program| next.contains_key(program)).count();
     if next.is_empty() || admitted == total {
-        return text;
+        return message;
     }
     if admitted == 0 {
-        return text
-            + "WARNING: no signer runs one of these programs, so all payments will wait.\n";
+        return message
+            .line("WARNING: no signer runs one of these programs, so all payments will wait.");
     }
-    let others = total.saturating_sub(admitted);
-    let _ = writeln!(
-        text,
-        "WARNING: {others} of {total} signers run none of these programs, and will get no new work."
-    );
-    text
+    let others = phrase!("{} of {} signers", total.saturating_sub(admitted), total);
+    message
+        .line(phrase!("WARNING: {} run none of these programs, and will get no new work.", others))
 }
 
-fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> String {
-    format!("  ed25519 {ed25519}\n  ml-dsa-44 SHA-256 {}\n", Digest::of(ml_dsa_44.as_slice()))
+fn describe_log_keys(ed25519: &Bytes, ml_dsa_44: &Bytes) -> Message {
+    Message::default()
+        .line(phrase!("  ed25519 {}", ed25519))
+        .line(phrase!("  ml-dsa-44 SHA-256 {}", Digest::of(ml_dsa_44.as_slice())))
 }
 
 /// Lists what is gone, what is new and what stays.
 fn list_changes<T: Ord>(
-    text: &mut String,
-    what: &str,
     before: &BTreeSet<T>,
     after: &BTreeSet<T>,
-    name: impl Fn(&T) -> String,
-) {
-    for gone in before.difference(after) {
-        let _ = writeln!(text, "  - {what} {}", name(gone));
-    }
-    for new in after.difference(before) {
-        let _ = writeln!(text, "  + {what} {}", name(new));
-    }
-    for kept in after.intersection(before) {
-        let _ = writeln!(text, "    {what} {}", name(kept));
-    }
+    name: impl Fn(&T) -> Phrase,
+) -> Message {
+    Message::default()
+        .lines(before.difference(after).map(|gone| phrase!("  - {}", name(gone))))
+        .lines(after.difference(before).map(|new| phrase!("  + {}", name(new))))
+        .lines(after.intersection(before).map(|kept| phrase!("    {}", name(kept))))
 }
 
-fn present_rights(charter: &CharterInForce, person: PersonId) -> String {
-    charter.people.get(&person).map(describe_person).unwrap_or_default()
+fn present_rights(charter: &CharterInForce, person: PersonId) -> Message {
+    let unknown = || Message::default().line(phrase!("person {}, who is not enrolled", person));
+    charter.people.get(&person).map_or_else(unknown, describe_person)
 }
 
-fn describe_machine(machine: &Machine) -> String {
-    let mut text = format!("machine {}\n  signs with ed25519 {}\n", machine.id, machine.key);
-    let names = |roles: &BTreeSet<Role>| -> Vec<String> {
-        roles.iter().map(|role| role.name().to_owned()).collect()
-    };
-    let _ = writeln!(text, "  roles {}", names(&machine.roles).join(", "));
-    let scopes: Vec<_> = machine.scopes.iter().map(Label::to_string).collect();
-    let scopes = if scopes.is_empty() { "all of its roles".to_owned() } else { scopes.join(", ") };
-    let _ = writeln!(text, "  operations {scopes}");
-    let from = if machine.networks.is_empty() {
-        "anywhere".to_owned()
-    } else {
-        machine.networks.join(", ")
-    };
-    let _ = writeln!(text, "  from {from}\n  until {}", machine.expires_at);
-    text
+fn describe_machine(machine: &Machine) -> Message {
+    let Machine { id, key, roles, scopes, networks, expires_at } = machine;
+    Message::default()
+        .line(phrase!("machine {}", id))
+        .line(phrase!("  signs with ed25519 {}", key))
+        .line(phrase!("  roles {}", Phrase::join(", ", roles.iter().map(|role| role.name()))))
+        .line(phrase!("  operations {}", Phrase::join(", ", scopes).or("all of its roles")))
+        .line(phrase!("  from {}", Phrase::join(", ", networks).or("anywhere")))
+        .line(phrase!("  until {}", expires_at))
 }

@@ -21,7 +21,7 @@ impl Question for Policy {
         true
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> String {
+    fn text(&self, state: &State, _: Names<'_>) -> Message {
         state.charter.in_force().map_or_else(
             |_| policy::whole(self),
             |charter| policy::change(&state.accounts, &charter.policy, self),

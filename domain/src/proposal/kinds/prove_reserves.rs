@@ -12,9 +12,12 @@ impl Question for ProveReserves {
         reserves::open(state, Some(approved.id))
     }
 
-    fn text(&self, _: &State, _: Names<'_>) -> String {
-        "PROVE RESERVES what clients are owed, and what wallets hold for them\n\
-         Shows:        totals by asset, to everybody who gets the proof; no client's balance\n"
-            .to_owned()
+    fn text(&self, _: &State, _: Names<'_>) -> Message {
+        Message::default()
+            .field("PROVE RESERVES", "what clients are owed, and what wallets hold for them")
+            .field(
+                "Shows:",
+                "totals by asset, to everybody who gets the proof; no client's balance",
+            )
     }
 }

@@ -57,20 +57,20 @@ impl Question for RaiseFeeCap {
         Ok(events.and(state.ask_wallet(intent.wallet, raise)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { transfer, fee_cap } = *self;
-        let mut text = String::from("RAISE A FEE CAP of a payment under way\n");
+        let mut message = Message::default().line("RAISE A FEE CAP of a payment under way");
         if let Some(request) = state.transfer(transfer).request() {
             let native = request.intent.network().native_asset();
-            // Writing to a String doesn't fail.
-            let _ = write!(
-                text,
-                "Fee at most:  {}, all attempts together\nUntil now:    {}\n",
-                quantity(state, fee_cap, native),
-                quantity(state, request.intent.fee_cap, native)
-            );
-            text += &least_arrival(state, &Intent { fee_cap, ..request.intent.clone() });
+            let raised = Intent { fee_cap, ..request.intent.clone() };
+            message = message
+                .field(
+                    "Fee at most:",
+                    phrase!("{}, all attempts together", quantity(state, fee_cap, native)),
+                )
+                .field("Until now:", quantity(state, request.intent.fee_cap, native))
+                .fields("Arrives:", least_arrival(state, &raised));
         }
-        text + &payment_under_way(state, names, transfer)
+        message.and(payment_under_way(state, names, transfer))
     }
 }

@@ -15,17 +15,12 @@ impl Question for ReleaseKey {
         state.ask_key(self.key, release)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let wallet = state.key(self.key).existing().ok().and_then(|active| active.wallet);
-        let signs_for = wallet.map_or_else(
-            || "no wallet".to_owned(),
-            |wallet| format!("wallet {}", names.id(Labelled::Wallet(wallet))),
-        );
-        format!(
-            "RELEASE A KEY that is quarantined: signers use it again\n\
-             Key:          {}\n\
-             Signs for:    {signs_for}\n",
-            self.key
-        )
+        let wallet = wallet.map(|wallet| phrase!("wallet {}", names.id(Labelled::Wallet(wallet))));
+        Message::default()
+            .field("RELEASE A KEY", "that is quarantined: signers use it again")
+            .field("Key:", self.key)
+            .field("Signs for:", wallet.unwrap_or_default().or("no wallet"))
     }
 }

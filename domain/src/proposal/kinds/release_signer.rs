@@ -18,27 +18,20 @@ impl Question for ReleaseSigner {
         state.ask_signer(self.signer, release)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let signer = self.signer;
-        let mut text = format!(
-            "TRUST A SIGNER that is quarantined: others work with it again\nSigner:       {}\n",
-            names.id(Labelled::Signer(signer))
-        );
         let quarantine = state.signers.get(&signer).and_then(|signer| signer.quarantine.as_ref());
-        // Writing to a String doesn't fail.
-        if let Some(quarantine) = quarantine {
-            let reason = escaped(&quarantine.reason);
-            let _ = write!(
-                text,
-                "Set by:       officer {}\nBecause:      {reason}\n",
-                quarantine.person
-            );
-        }
-        for (id, key) in &state.keys {
-            if key.existing().is_ok_and(|active| active.index_of(signer).is_some()) {
-                let _ = writeln!(text, "Holds:        key {id}");
-            }
-        }
-        text
+        let keys = state.keys.iter().filter(|(_, key)| {
+            key.existing().is_ok_and(|active| active.index_of(signer).is_some())
+        });
+        Message::default()
+            .line("TRUST A SIGNER that is quarantined: others work with it again")
+            .field("Signer:", names.id(Labelled::Signer(signer)))
+            .fields(
+                "Set by:",
+                quarantine.map(|quarantine| phrase!("officer {}", quarantine.person)),
+            )
+            .fields("Because:", quarantine.map(|quarantine| &quarantine.reason))
+            .fields("Holds:", keys.map(|(id, _)| phrase!("key {}", id)))
     }
 }

@@ -16,20 +16,17 @@ impl Question for Rename {
         labels::record(state, LabelChanged { labelled, label, proposal: Some(approved.id) })
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> String {
+    fn text(&self, _: &State, names: Names<'_>) -> Message {
         let title = match self.labelled {
             Labelled::Wallet(_) => "Wallet:",
             Labelled::Signer(_) => "Signer:",
             Labelled::Client(_) => "Client:",
             Labelled::Account(_) => "Account:",
         };
-        format!(
-            "RENAME        this {}, so that later proposals show another label\n\
-             {title:<14}{}\n\
-             New label:    {}\n",
-            self.labelled.kind(),
-            names.id(self.labelled),
-            self.label
-        )
+        let kind = self.labelled.kind();
+        Message::default()
+            .field("RENAME", phrase!("this {}, so that later proposals show another label", kind))
+            .field(title, names.id(self.labelled))
+            .field("New label:", &self.label)
     }
 }

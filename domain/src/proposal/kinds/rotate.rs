@@ -1,6 +1,6 @@
 //! Gives a wallet up: its successor gets everything that is worth a sweep, and its key is retired.
 
-use super::prelude::*;
+use super::{prelude::*, transfer::fee_account};
 use crate::{
     WalletId,
     wallet::{self, Holding, Rotation, RotationApproved},
@@ -30,36 +30,27 @@ impl Question for Rotation {
         state.ask_wallet(self.wallet, rotate)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let Self { wallet, successor, fees_from, fee_cap, fee_total } = *self;
-        let mut text = format!(
-            "GIVE UP A WALLET: what it holds moves to another, and its key is retired\n{}{}",
-            describe_wallet(state, names, wallet, "From wallet:"),
-            describe_wallet(state, names, successor, "To wallet:")
-        );
+        let mut message = Message::default()
+            .line("GIVE UP A WALLET: what it holds moves to another, and its key is retired")
+            .and(describe_wallet(state, names, wallet, "From wallet:"))
+            .and(describe_wallet(state, names, successor, "To wallet:"));
         if let Ok(holding) = state.holding(wallet) {
-            let native = holding.network.native_asset();
-            let _ = write!(
-                text,
-                "Fee at most:  {}, for each transaction\n\
-                 Fees in all:  {} at most, for all of them together, earlier ones included\n",
-                quantity(state, fee_cap, native),
-                quantity(state, fee_total, native)
-            );
+            let fee = |amount| quantity(state, amount, holding.network.native_asset());
+            let in_all = "for all of them together, earlier ones included";
+            message = message
+                .field("Fee at most:", phrase!("{}, for each transaction", fee(fee_cap)))
+                .field("Fees in all:", phrase!("{} at most, {}", fee(fee_total), in_all));
         }
-        let client = state.claim(fees_from).ok();
-        let client = client.map_or_else(String::new, |claim| {
-            format!(" of client {}", names.id(Labelled::Client(claim.client)))
-        });
-        let _ = write!(
-            text,
-            "Fees from:    account {fees_from}{client}\n\
-             Stays behind: what is too little, because a transaction must bring 20 times its fee, or of a \
-             token as much as the policy says\n\
-             From then on: wallet {wallet} gives out no address, and pays others only what stays \
-             behind, if people approve it; what still comes in follows\n"
-        );
-        text
+        let stays = "what is too little, because a transaction must bring 20 times its fee, or of a \
+                     token as much as the policy says";
+        let afterwards = "gives out no address, and pays others only what stays behind, if people approve \
+                          it; what still comes in follows";
+        message
+            .field("Fees from:", fee_account(state, names, fees_from))
+            .field("Stays behind:", stays)
+            .field("From then on:", phrase!("wallet {} {}", wallet, afterwards))
     }
 }
 
@@ -100,24 +91,22 @@ fn check_wallets(state: &State, rotation: &Rotation) -> Result<(), Refusal> {
 }
 
 /// Describes a wallet, its key and the key's holders.
-fn describe_wallet(state: &State, names: Names<'_>, wallet: WalletId, title: &str) -> String {
-    let mut text = format!("{title:<14}{}\n", names.id(Labelled::Wallet(wallet)));
-    let Ok(holding) = state.holding(wallet) else {
-        return text;
-    };
-    let _ = write!(text, "  on:         {}\n  key:        {}\n", holding.network, holding.key);
-    let Ok(active) = state.key(holding.key).existing() else {
-        return text;
-    };
-    let _ = writeln!(
-        text,
-        "  protocol:   {}, {} of its holders sign",
-        active.plan.protocol.name(),
-        active.plan.threshold
-    );
-    for signer in active.signers() {
-        let signer = names.id(Labelled::Signer(signer));
-        let _ = writeln!(text, "  held by:    signer {signer}");
-    }
-    text
+fn describe_wallet(
+    state: &State,
+    names: Names<'_>,
+    wallet: WalletId,
+    title: &'static str,
+) -> Message {
+    let message = Message::default().field(title, names.id(Labelled::Wallet(wallet)));
+    let Ok(holding) = state.holding(wallet) else { return message };
+    let message = message.field("  on:", holding.network).field("  key:", holding.key);
+    let Ok(active) = state.key(holding.key).existing() else { return message };
+    let plan = &active.plan;
+    let holders = active.signers().into_iter().map(|signer| names.id(Labelled::Signer(signer)));
+    message
+        .field(
+            "  protocol:",
+            phrase!("{}, {} of its holders sign", plan.protocol.name(), plan.threshold),
+        )
+        .fields("  held by:", holders.map(|holder| phrase!("signer {}", holder)))
 }

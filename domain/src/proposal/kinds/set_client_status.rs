@@ -32,24 +32,19 @@ impl Question for SetClientStatus {
         self.clients.iter().map(set).collect()
     }
 
-    fn text(&self, _: &State, names: Names<'_>) -> String {
+    fn text(&self, _: &State, names: Names<'_>) -> Message {
         let count = self.clients.len();
-        let mut text = match &self.status {
-            ClientStatus::Active { class, review_by } => format!(
-                "ADMIT         {count} clients, whom the institution then pays out\n\
-                 Class:        {class}\n\
-                 Review by:    {review_by}\n"
-            ),
-            ClientStatus::Closed { since } => format!(
-                "CLOSE         {count} clients, whom nobody can pay out any more\n\
-                 Left at:      {since}, and from then on personal data is kept for some years only\n"
-            ),
+        let retention = "and from then on personal data is kept for some years only";
+        let message = match &self.status {
+            ClientStatus::Active { class, review_by } => Message::default()
+                .field("ADMIT", phrase!("{} clients, whom the institution then pays out", count))
+                .field("Class:", class)
+                .field("Review by:", review_by),
+            ClientStatus::Closed { since } => Message::default()
+                .field("CLOSE", phrase!("{} clients, whom nobody can pay out any more", count))
+                .field("Left at:", phrase!("{}, {}", since, retention)),
         };
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "Record:       {}", self.record);
-        for client in &self.clients {
-            let _ = writeln!(text, "Client:       {}", names.id(Labelled::Client(*client)));
-        }
-        text
+        let clients = self.clients.iter().map(|client| names.id(Labelled::Client(*client)));
+        message.field("Record:", self.record).fields("Client:", clients)
     }
 }

@@ -17,29 +17,24 @@ impl Question for SignerChange {
         Ok(events.and(enrol(state, enrolment, Some(approved.id))?))
     }
 
-    fn text(&self, state: &State, _: Names<'_>) -> String {
-        let mut text = match self {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        let mut message = match self {
             Self::Enrol(enrolment) => enrolled(enrolment),
-            Self::Retire { signer } => format!(
-                "RETIRE A SIGNER: it holds no key and cosigns the log no more\nSigner:       {signer}\n"
-            ),
+            Self::Retire { signer } => Message::default()
+                .line("RETIRE A SIGNER: it holds no key and cosigns the log no more")
+                .field("Signer:", names.id(Labelled::Signer(*signer))),
         };
-        // Writing to a String doesn't fail.
-        if let Self::Enrol(Enrolment { label: Some(label), .. }) = self {
-            let _ = writeln!(text, "Known as:     {label}");
-        }
-        if let Self::Enrol(Enrolment { running: Some(running), .. }) = self {
-            let _ = writeln!(text, "Says it runs: {}", describe_running(running));
-        }
         if let Ok(charter) = state.charter.in_force()
             && let Ok(next) = charter.after_signers(self)
         {
-            let witnesses = next.witnesses();
-            let until_now = charter.witnesses();
-            let _ = writeln!(text, "Witnesses:    {witnesses}, until now {until_now}");
-            text.push_str(&cosignatures(&next));
+            message = message
+                .field(
+                    "Witnesses:",
+                    phrase!("{}, until now {}", next.witnesses(), charter.witnesses()),
+                )
+                .and(cosignatures(&next));
         }
-        text
+        message
     }
 }
 
@@ -70,21 +65,22 @@ fn check_use(state: &State, change: &SignerChange) -> Result<(), Refusal> {
     }
 }
 
-fn enrolled(enrolment: &Enrolment) -> String {
-    let Enrolment { id, identity_key, sealing_key, link, label: _, running: _ } = enrolment;
-    match link {
-        Link::Connected { witness_key } => format!(
-            "ENROL A SIGNER that may hold keys, and cosigns the log\n\
-             Signer:       {id}\n\
-             Signs with:   {identity_key}\n\
-             Cosigns with: {witness_key}\n\
-             Sealed to:    {sealing_key}\n"
-        ),
-        Link::Offline => format!(
-            "ENROL AN OFFLINE SIGNER that may hold keys, and that custodians visit\n\
-             Signer:       {id}\n\
-             Signs with:   {identity_key}\n\
-             Sealed to:    {sealing_key}\n"
-        ),
-    }
+fn enrolled(enrolment: &Enrolment) -> Message {
+    let Enrolment { id, identity_key, sealing_key, link, label, running } = enrolment;
+    let (title, witness_key) = match link {
+        Link::Connected { witness_key } => {
+            ("ENROL A SIGNER that may hold keys, and cosigns the log", Some(witness_key))
+        }
+        Link::Offline => {
+            ("ENROL AN OFFLINE SIGNER that may hold keys, and that custodians visit", None)
+        }
+    };
+    Message::default()
+        .line(title)
+        .field("Signer:", id)
+        .field("Signs with:", identity_key)
+        .fields("Cosigns with:", witness_key)
+        .field("Sealed to:", sealing_key)
+        .fields("Known as:", label)
+        .fields("Says it runs:", running.as_ref().map(describe_running))
 }

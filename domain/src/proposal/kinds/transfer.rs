@@ -2,8 +2,9 @@
 
 use super::prelude::*;
 use crate::{
-    Amount, Date, Intent, PaymentRequest, Timestamp, TransferId, charter::CharterInForce,
-    decision::holds, policy::Label, proposal::Proposal, transfer::BatchPayout, transfer::Command,
+    AccountId, Amount, Date, Digest, Intent, PaymentRequest, Timestamp, TransferId,
+    charter::CharterInForce, decision::holds, policy::Label, proposal::Proposal,
+    transfer::BatchPayout, transfer::Command,
 };
 
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
@@ -53,160 +54,144 @@ impl Question for ProposedTransfer {
         Ok(state.ask_transfer(self.intent.transfer, end)?.and(holds::void(state, &self.intent)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let rules: Vec<_> = self.rules.iter().map(ToString::to_string).collect();
-        let payment = payment(state, names, &self.intent, &self.known_as);
-        let unusual = unusual_facts(state, &self.intent, &self.unusual);
-        format!("{payment}Rules passed: {}\n{unusual}", rules.join(", "))
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        // The delay is in the frame of the message, as the proposal's time lock.
+        let Self { intent, known_as, delay_s: _, rules, unusual } = self;
+        payment(state, names, intent, known_as)
+            .field("Rules passed:", Phrase::join(", ", rules))
+            .fields("Unusual:", unusual.is_empty().then_some("nothing that the log knows of"))
+            .fields("UNUSUAL:", unusual.iter().map(|fact| fact.describe(state, intent)))
     }
 }
 
-fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -> String {
-    let contract = match (intent.to_contract && intent.call.is_none(), intent.asset.is_native()) {
-        (false, _) => "",
-        (true, true) => {
-            "Contract:     yes, says the server's node, so its code runs when it is paid\n"
+fn payment(state: &State, names: Names<'_>, intent: &Intent, known_as: &Label) -> Message {
+    let contract = match (intent.to_contract, intent.call.is_some(), intent.asset.is_native()) {
+        (false, false, _) | (true, true, _) => None,
+        (false, true, _) => Some("NO, says the server's node, although this calls a function"),
+        (true, false, true) => {
+            Some("yes, says the server's node, so its code runs when it is paid")
         }
-        (true, false) => {
-            "Contract:     yes, says the server's node, and not every contract can pay tokens on\n"
+        (true, false, false) => {
+            Some("yes, says the server's node, and not every contract can pay tokens on")
         }
     };
-    let invoice = intent.request.as_ref().map_or_else(String::new, |request| {
-        let PaymentRequest { id, expires_at, .. } = request;
-        format!("Invoice:      valid until {expires_at}, payment hash {id}\n")
-    });
-    let (token, fees_from) = token_and_fee_payer(state, names, intent);
-    let client = labelled_client(state, names, intent);
-    let call = call_lines(state, intent);
     let order = intent.reference.as_ref().zip(intent.ordered());
-    let order = order.map_or_else(String::new, |(reference, day)| order_lines(reference, day));
-    format!(
-        "PAY           {}\n\
-         {token}\
-         {}\
-         To:           {}\n\
-         {invoice}\
-         {call}\
-         {contract}\
-         Known as:     {known_as}\n\
-         On:           {}\n\
-         Fee at most:  {}\n\
-         {fees_from}\
-         From wallet:  {}\n\
-         For account:  {}\n\
-         {client}\
-         {order}\
-         Transfer:     {}\n",
-        quantity(state, intent.amount, intent.asset),
-        least_arrival(state, intent),
-        intent.destination,
-        intent.network(),
-        quantity(state, intent.fee_cap, intent.network().native_asset()),
-        names.id(Labelled::Wallet(intent.wallet)),
-        names.id(Labelled::Account(intent.account)),
-        intent.transfer,
-    )
+    Message::default()
+        .field("PAY", quantity(state, intent.amount, intent.asset))
+        .fields("Token:", token(state, intent))
+        .fields("Arrives:", least_arrival(state, intent))
+        .field("To:", &intent.destination)
+        .and(intent.request.as_ref().map(invoice_lines).unwrap_or_default())
+        .and(call_lines(state, intent))
+        .fields("Contract:", contract)
+        .field("Known as:", known_as)
+        .field("On:", intent.network())
+        .field("Fee at most:", quantity(state, intent.fee_cap, intent.network().native_asset()))
+        .fields("Fee from:", fee_payer(state, names, intent))
+        .field("From wallet:", names.id(Labelled::Wallet(intent.wallet)))
+        .field("For account:", names.id(Labelled::Account(intent.account)))
+        .fields("Of client:", labelled_client(state, names, intent))
+        .and(order.map(|(reference, day)| order_lines(reference, day)).unwrap_or_default())
+        .field("Transfer:", intent.transfer)
+}
+
+fn invoice_lines(PaymentRequest { text, id, expires_at }: &PaymentRequest) -> Message {
+    Message::default()
+        .field("Invoice:", phrase!("valid until {}, payment hash {}", expires_at, id))
+        .field("Invoice text:", phrase!("SHA-256 {}", Digest::of(text.as_bytes())))
 }
 
 /// Returns the function, and each value that the maker has chosen. These are indented, so none can pass for another line.
-fn call_lines(state: &State, intent: &Intent) -> String {
-    let Some(call) = &intent.call else { return String::new() };
-    let mut text = format!("Calls:        {}\n", call.function);
-    for (name, value) in call.readable_values(intent.network, &state.tokens()) {
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "  {:<11} {value}", format!("{name}:"));
+fn call_lines(state: &State, intent: &Intent) -> Message {
+    let Some(call) = &intent.call else { return Message::default() };
+    let mut message = Message::default().field("Calls:", &call.function);
+    for (name, value) in call.value_phrases(intent.network, &state.tokens()) {
+        message = message.field(phrase!("  {}:", Phrase::untrusted(name)), value);
     }
-    text
+    message
 }
 
 /// The maker has chosen the reference, so it is in quotes, where it can't pass for something that the log has checked.
-pub(super) fn order_lines(reference: &Label, ordered: Date) -> String {
-    format!("Reference:    \"{reference}\"\nOrdered on:   {ordered}\n")
+pub(super) fn order_lines(reference: &Label, ordered: Date) -> Message {
+    Message::default()
+        .field("Reference:", Phrase::quoted(reference.as_str()))
+        .field("Ordered on:", ordered)
 }
 
-/// Returns a line about the token, and one about who pays the network. The first has the whole
-/// contract address, because symbols can be alike.
-fn token_and_fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> (String, String) {
-    if intent.asset.is_native() {
-        return (String::new(), String::new());
-    }
-    let account = state.claim(intent.fees_from).ok();
-    let client = account.map_or_else(String::new, |claim| {
-        format!(" of client {}", names.id(Labelled::Client(claim.client)))
-    });
-    let token = format!("Token:        {}\n", state.tokens().identify(intent.asset));
-    (token, format!("Fee from:     account {}{client}\n", intent.fees_from))
+/// Identifies a token by its whole contract address, because symbols can be alike. `None` for a native asset.
+fn token(state: &State, intent: &Intent) -> Option<Phrase> {
+    (!intent.asset.is_native()).then(|| Phrase::token(&state.tokens(), intent.asset))
 }
 
-/// Returns a line about the client, if it has a label. Its id alone says no more than the account's.
-fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> String {
-    let claim = state.claim(intent.account).ok();
-    let client = claim.map(|claim| Labelled::Client(claim.client));
-    let client = client.filter(|client| !names.label(*client).is_empty());
-    client.map_or_else(String::new, |client| format!("Of client:    {}\n", names.id(client)))
+/// Names the account that pays the network fee, unless it is the one that pays the amount.
+fn fee_payer(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
+    (intent.fees_from != intent.account).then(|| fee_account(state, names, intent.fees_from))
+}
+
+pub(super) fn fee_account(state: &State, names: Names<'_>, account: AccountId) -> Phrase {
+    let client = state.claim(account).ok().map(|claim| names.id(Labelled::Client(claim.client)));
+    phrase!("account {}{}", account, client.map(|client| phrase!(" of client {}", client)))
+}
+
+/// Names the client, if it has a label. Its id alone says no more than the account's.
+fn labelled_client(state: &State, names: Names<'_>, intent: &Intent) -> Option<Phrase> {
+    let client = Labelled::Client(state.claim(intent.account).ok()?.client);
+    names.label(client).map(|_| names.id(client))
 }
 
 /// States the least amount that arrives, if the fee comes out of the amount.
-pub(super) fn least_arrival(state: &State, intent: &Intent) -> String {
-    if !intent.includes_fee {
-        return String::new();
-    }
-    let least = intent.amount_after_fee(intent.fee_cap).unwrap_or_default();
-    let least = quantity(state, least, intent.asset);
-    format!("Arrives:      {least} or more, because the fee comes out of the amount\n")
+pub(super) fn least_arrival(state: &State, intent: &Intent) -> Option<Phrase> {
+    intent.includes_fee.then(|| {
+        let least = intent.amount_after_fee(intent.fee_cap).unwrap_or_default();
+        let least = quantity(state, least, intent.asset);
+        phrase!("{} or more, because the fee comes out of the amount", least)
+    })
 }
 
-fn unusual_facts(state: &State, intent: &Intent, unusual: &[Unusual]) -> String {
-    let mut text = String::new();
-    if unusual.is_empty() {
-        text.push_str("Unusual:      nothing that the log knows of\n");
-    }
-    for fact in unusual {
-        let words = match fact {
-            Unusual::FirstPayment => "nothing was ever paid to this destination".to_owned(),
-            Unusual::LargestAmount { so_far } => format!(
+impl Unusual {
+    fn describe(&self, state: &State, intent: &Intent) -> Phrase {
+        match self {
+            Self::FirstPayment => phrase!("nothing was ever paid to this destination"),
+            Self::LargestAmount { so_far } => phrase!(
                 "more than was ever paid to this destination, {} at most",
                 quantity(state, *so_far, intent.asset.without_item())
             ),
-            Unusual::UnknownAmounts => {
-                "no quorum had listed this destination when it was paid, perhaps much less"
-                    .to_owned()
+            Self::UnknownAmounts => {
+                phrase!("no quorum had listed this destination when it was paid, perhaps much less")
             }
-            Unusual::NewDestination { since } => {
-                format!("the destination is on the allowlist only since {since}")
+            Self::NewDestination { since } => {
+                phrase!("the destination is on the allowlist only since {}", since)
             }
-        };
-        // Writing to a String doesn't fail.
-        let _ = writeln!(text, "UNUSUAL:      {words}");
+        }
     }
-    text
 }
 
 /// Describes a payment that people have approved before.
-pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> String {
+pub(super) fn payment_under_way(state: &State, names: Names<'_>, id: TransferId) -> Message {
     let Some(request) = state.transfer(id).request() else {
-        return format!("Transfer:     {id}\n");
+        return Message::default().field("Transfer:", id);
     };
     let intent = &request.intent;
-    let (token, fees_from) = token_and_fee_payer(state, names, intent);
     let payout = |payout: &BatchPayout| {
         let amount = quantity(state, payout.amount, intent.asset);
-        format!("\n              {amount} to {}, transfer {}", payout.destination, payout.transfer)
+        phrase!("{} to {}, transfer {}", amount, payout.destination, payout.transfer)
     };
-    let to = if request.is_batch() {
-        let payouts: String = request.payouts().iter().map(payout).collect();
-        format!("all payees of a batch{payouts}")
+    let message = Message::default()
+        .field("Payment of:", quantity(state, intent.amount, intent.asset))
+        .fields("Token:", token(state, intent));
+    let message = if request.is_batch() {
+        message
+            .field("To:", "all payees of a batch")
+            .fields("", request.payouts().iter().map(payout))
     } else {
-        intent.destination.to_string()
+        message.field("To:", &intent.destination)
     };
-    let call = call_lines(state, intent);
-    format!(
-        "Payment of:   {}\n{token}To:           {to}\n{call}On:           {}\n{fees_from}From wallet:  {}\n\
-         Transfer:     {id}\n",
-        quantity(state, intent.amount, intent.asset),
-        intent.network(),
-        names.id(Labelled::Wallet(intent.wallet)),
-    )
+    message
+        .and(call_lines(state, intent))
+        .field("On:", intent.network())
+        .fields("Fee from:", fee_payer(state, names, intent))
+        .field("From wallet:", names.id(Labelled::Wallet(intent.wallet)))
+        .field("Transfer:", id)
 }
 
 /// Returns who decides about a transfer under way: the quorums that approved it. Nobody approved a

@@ -18,25 +18,21 @@ impl Question for Unfreeze {
         ask(Stream::Freezes, &state.freezes, lift)
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
-        let mut text =
-            format!("LIFT A FREEZE so that payments go on\nFreeze:       {}\n", self.freeze);
-        if let Some(frozen) = state.freezes.get(self.freeze) {
-            let scope = match frozen.scope {
-                FreezeScope::Wallet(id) => format!("wallet {}", names.id(Labelled::Wallet(id))),
-                FreezeScope::Client(id) => format!("client {}", names.id(Labelled::Client(id))),
-                FreezeScope::Destination { .. } | FreezeScope::Everything => {
-                    frozen.scope.to_string()
-                }
-            };
-            // Writing to a String doesn't fail.
-            let _ = write!(
-                text,
-                "Of:           {scope}\nSet by:       officer {}\nBecause:      {}\n",
-                frozen.person,
-                escaped(&frozen.reason)
-            );
-        }
-        text
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
+        let message = Message::default()
+            .field("LIFT A FREEZE", "so that payments go on")
+            .field("Freeze:", self.freeze);
+        let Some(frozen) = state.freezes.get(self.freeze) else { return message };
+        let scope = match frozen.scope {
+            FreezeScope::Wallet(id) => phrase!("wallet {}", names.id(Labelled::Wallet(id))),
+            FreezeScope::Client(id) => phrase!("client {}", names.id(Labelled::Client(id))),
+            FreezeScope::Destination { .. } | FreezeScope::Everything => {
+                phrase!("{}", frozen.scope)
+            }
+        };
+        message
+            .field("Of:", scope)
+            .field("Set by:", phrase!("officer {}", frozen.person))
+            .field("Because:", &frozen.reason)
     }
 }

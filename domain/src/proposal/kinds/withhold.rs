@@ -68,7 +68,7 @@ impl Question for Withhold {
         Ok(deposit_events.and(account_events).and(custody::received(state, id, seen)?))
     }
 
-    fn text(&self, state: &State, names: Names<'_>) -> String {
+    fn text(&self, state: &State, names: Names<'_>) -> Message {
         let (what, check) = match self.ending {
             WithheldOutcome::Returned => (
                 "RETURN        a deposit to whoever sent it; the client doesn't get it",
@@ -79,11 +79,12 @@ impl Question for Withhold {
                 "that the order is real, and names this address",
             ),
         };
-        let facts = deposit_facts(state, names, self.deposit);
-        let Self { to, record, .. } = self;
-        format!(
-            "{what}\nOnly to:      {to}\nRecord:       {record}\nCHECK FIRST:  {check}\n{facts}"
-        )
+        Message::default()
+            .line(what)
+            .field("Only to:", &self.to)
+            .field("Record:", self.record)
+            .field("CHECK FIRST:", check)
+            .and(deposit_facts(state, names, self.deposit))
     }
 }
 
@@ -105,17 +106,15 @@ fn decide_in_turn(
     Ok(events)
 }
 
-pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> String {
+pub(super) fn deposit_facts(state: &State, names: Names<'_>, id: DepositId) -> Message {
     let Some(seen) = state.deposit(id).seen() else {
-        return format!("Deposit:      {id}\n");
+        return Message::default().field("Deposit:", id);
     };
-    format!(
-        "Deposit of:   {}\nAt address:   {}\nOn:           {}\nIn:           {}\n\
-         To account:   {}\nDeposit:      {id}\n",
-        quantity(state, seen.amount, seen.asset),
-        seen.address,
-        state.network_of(seen.wallet).unwrap_or(seen.asset.network()),
-        seen.place,
-        names.id(Labelled::Account(seen.account)),
-    )
+    Message::default()
+        .field("Deposit of:", quantity(state, seen.amount, seen.asset))
+        .field("At address:", &seen.address)
+        .field("On:", state.network_of(seen.wallet).unwrap_or(seen.asset.network()))
+        .field("In:", &seen.place)
+        .field("To account:", names.id(Labelled::Account(seen.account)))
+        .field("Deposit:", id)
 }

@@ -32,12 +32,12 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     browser.await_text("main", "This can’t be changed: Clinic, Basel");
     browser.fill("Address", &address);
     browser.click_on("Check the destination");
-    browser.await_text("main", "known as Clinic, Basel");
+    browser.await_text("main", "known as \"Clinic, Basel\"");
     browser.choose("Rule", &format!("amounts-{NETWORK}: steps 1 up to"));
     browser.fill("New value", "12.5");
     browser.click_on("Show the change");
     let draft = browser.await_text("main", "up to 10 → 12.5 ETH");
-    assert!(draft.contains("known as Clinic, Basel"), "{draft}");
+    assert!(draft.contains("known as \"Clinic, Basel\""), "{draft}");
     assert!(draft.contains("only one can come into force"), "{draft}");
     browser.assert_accessible();
     browser.click_on("Propose");
@@ -59,7 +59,7 @@ fn a_destination_is_added_and_a_limit_is_raised() {
     assert!(page.contains("Clinic, Basel") && page.contains("All clients"), "{page}");
     browser.click_on("Remove Clinic, Basel");
     let draft = browser.await_text("main", "Nothing is proposed yet.");
-    assert!(draft.contains("Removed") && draft.contains("known as Clinic, Basel"), "{draft}");
+    assert!(draft.contains("Removed") && draft.contains("known as \"Clinic, Basel\""), "{draft}");
     browser.close(&[]);
     house.close();
 }

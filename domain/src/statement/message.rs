@@ -1,0 +1,330 @@
+//! The writer for every message that is signed.
+//!
+//! An approver signs the text that they read, and a compromised server chooses many of the strings in it. So a
+//! [`Message`] accepts no `String`. It is built from literals and from [`MessageValue`]s: validated types appear as they
+//! are, and any other string is quoted and escaped. No value can add a line, pass for the surrounding text, or
+//! reorder it.
+
+use crate::{
+    AccountId, Address, Amount, Asset, Bytes, ClientId, Date, DepositId, DifferenceId, Digest,
+    FreezeId, Head, KeyId, LogId, Network, PersonId, Position, ProposalId, SignerId, SubjectId,
+    Timestamp, TokenId, Tokens, TransferId, WalletId,
+    call::Function,
+    clearance::{About, Check},
+    freeze::FreezeScope,
+    observation::ChainFact,
+    policy::{Kind, Label, Requirement},
+    wallet::OutPoint,
+};
+use std::fmt;
+use uuid::Uuid;
+
+/// The most characters that are shown of one string, after escaping. The longest valid reason fits.
+const MAX_SHOWN: usize = 512;
+
+/// A message that is signed, as a list of lines. [`fmt::Display`] ends each with a line feed.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+#[must_use]
+pub(crate) struct Message(Vec<Phrase>);
+
+/// Part of one line of a [`Message`]. It has no control characters, and all untrusted strings in it are escaped.
+#[derive(Clone, Default, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(crate) struct Phrase(String);
+
+/// A value that can be part of a [`Message`].
+///
+/// Deliberately not implemented for `&str` unless it is `'static`: use [`Phrase::untrusted`].
+pub(crate) trait MessageValue {
+    /// Returns the value as the signer of the message reads it.
+    fn phrase(&self) -> Phrase;
+}
+
+/// Like `format!`, but returns a [`Phrase`] and accepts only [`MessageValue`]s.
+///
+/// `concat!` disables implicit captures such as `{id}`, which would bypass the trait.
+macro_rules! phrase {
+    ($format:literal $(, $value:expr)* $(,)?) => {
+        $crate::statement::Phrase::from_format_args(format_args!(
+            concat!($format) $(, $crate::statement::MessageValue::phrase(&$value))*
+        ))
+    };
+}
+pub(crate) use phrase;
+
+impl Message {
+    /// Starts a message with its title and a blank line. The title separates the domains of signatures.
+    pub(crate) fn titled(title: &'static str) -> Self {
+        Self::default().line(title).line("")
+    }
+
+    /// Appends a line.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "callers pass both temporaries and references"
+    )]
+    pub(crate) fn line(mut self, line: impl MessageValue) -> Self {
+        self.0.push(line.phrase());
+        self
+    }
+
+    /// Appends a line for each item, such as none or one for an `Option`.
+    pub(crate) fn lines(self, lines: impl IntoIterator<Item: MessageValue>) -> Self {
+        lines.into_iter().fold(self, Self::line)
+    }
+
+    /// Appends a line with a name, and a value that starts in column 14.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "callers pass both temporaries and references"
+    )]
+    pub(crate) fn field(self, name: impl MessageValue, value: impl MessageValue) -> Self {
+        self.line(Phrase(format!("{:<13} {}", name.phrase().0, value.phrase())))
+    }
+
+    /// Appends a [field](Self::field) for each value, such as none or one for an `Option`.
+    pub(crate) fn fields(
+        self,
+        name: &'static str,
+        values: impl IntoIterator<Item: MessageValue>,
+    ) -> Self {
+        values.into_iter().fold(self, |message, value| message.field(name, value))
+    }
+
+    /// Appends all lines of another message.
+    pub(crate) fn and(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
+    pub(super) fn as_lines(&self) -> &[Phrase] {
+        &self.0
+    }
+
+    /// Renders the message without the last line feed, for texts that users paste into other wallet software.
+    pub(super) fn without_last_line_feed(&self) -> String {
+        Phrase::join("\n", &self.0).0
+    }
+}
+
+impl FromIterator<Self> for Message {
+    fn from_iter<I: IntoIterator<Item = Self>>(parts: I) -> Self {
+        parts.into_iter().fold(Self::default(), Self::and)
+    }
+}
+
+impl fmt::Display for Message {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|line| writeln!(f, "{line}"))
+    }
+}
+
+impl Phrase {
+    /// The implementation of [`phrase!`]. Don't call it directly.
+    pub(crate) fn from_format_args(arguments: fmt::Arguments<'_>) -> Self {
+        Self(fmt::format(arguments))
+    }
+
+    /// Shows a string that nothing has validated. A single plain word, such as a txid or a rule's ID, appears as it is.
+    /// Anything else is [quoted](Self::quoted).
+    pub(crate) fn untrusted(text: &str) -> Self {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_.:/#".contains(&byte);
+        if (1..=MAX_SHOWN).contains(&text.len()) && text.bytes().all(is_plain) {
+            return Self(text.to_owned());
+        }
+        Self::quoted(text)
+    }
+
+    /// Shows a string in double quotes. Quotes, backslashes, repeated spaces and all characters that could mislead are
+    /// escaped as in Rust (`\n`, `\u{202e}`). A very long string is cut and identified by its hash, so that it can't
+    /// push other lines off the screen.
+    pub(crate) fn quoted(text: &str) -> Self {
+        let has_latin = text.bytes().any(|byte| byte.is_ascii_alphabetic());
+        let mut shown = Vec::new();
+        for character in text.chars() {
+            if shown.len() >= MAX_SHOWN {
+                let start = String::from_iter(shown);
+                return Self(format!("\"{start}\"... (SHA-256 {})", Digest::of(text.as_bytes())));
+            }
+            match character {
+                // Runs of spaces could imitate the columns of a message where a terminal wraps the line.
+                ' ' if shown.last() == Some(&' ') => shown.extend(character.escape_unicode()),
+                '\'' => shown.push(character),
+                _ if is_legible_letter(character, has_latin) => shown.push(character),
+                _ => shown.extend(character.escape_default()),
+            }
+        }
+        Self(format!("\"{}\"", String::from_iter(shown)))
+    }
+
+    /// Shows an amount with its unit: `0.50000000 LTC (50000000 litoshi)`.
+    pub(crate) fn quantity(tokens: &Tokens, amount: Amount, asset: Asset) -> Self {
+        Self::validated(&tokens.quantity(amount, asset))
+    }
+
+    /// Shows which contract a token is.
+    pub(crate) fn token(tokens: &Tokens, asset: Asset) -> Self {
+        Self::validated(&tokens.identify(asset))
+    }
+
+    /// Joins values with a separator.
+    pub(crate) fn join(
+        separator: &'static str,
+        values: impl IntoIterator<Item: MessageValue>,
+    ) -> Self {
+        let parts: Vec<_> = values.into_iter().map(|value| value.phrase().0).collect();
+        Self(parts.join(separator))
+    }
+
+    /// Returns `fallback` if the phrase is empty.
+    pub(crate) fn or(self, fallback: &'static str) -> Self {
+        if self.is_empty() { fallback.phrase() } else { self }
+    }
+
+    pub(crate) const fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(crate) fn starts_with(&self, prefix: &str) -> bool {
+        self.0.starts_with(prefix)
+    }
+
+    /// Shows a type whose parser admits only printable ASCII. If a parser ever admits more, the value is quoted.
+    fn validated(value: &impl ToString) -> Self {
+        let text = value.to_string();
+        let is_printable = text.bytes().all(|byte| (b' '..=b'~').contains(&byte));
+        if is_printable { Self(text) } else { Self::quoted(&text) }
+    }
+}
+
+/// Whether a non-ASCII character of a name can be shown unescaped: a left-to-right letter that takes a cell of its own.
+///
+/// The ranges are fixed, because every signer must render the same bytes whatever its version of Unicode. Right-to-left
+/// scripts are escaped because they reorder neighboring digits, and combining marks because they can draw over other lines.
+const fn is_legible_letter(character: char, has_latin: bool) -> bool {
+    match character {
+        // Latin, without the click letters, which look like `|` and `!`.
+        '\u{c0}'..='\u{1bf}' | '\u{1c4}'..='\u{24f}' | '\u{1e00}'..='\u{1eff}'
+        // Hiragana, Katakana, CJK ideographs and Hangul syllables.
+        | '\u{3041}'..='\u{3096}' | '\u{30a1}'..='\u{30fc}' | '\u{4e00}'..='\u{9fff}' | '\u{ac00}'..='\u{d7a3}' => true,
+        // Greek and Cyrillic. Mixed with Latin they make homographs (UTS 39).
+        '\u{386}'..='\u{3ce}' | '\u{400}'..='\u{481}' | '\u{48a}'..='\u{52f}' => !has_latin,
+        _ => false,
+    }
+}
+
+impl fmt::Display for Phrase {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.0)
+    }
+}
+
+impl MessageValue for Phrase {
+    fn phrase(&self) -> Phrase {
+        self.clone()
+    }
+}
+
+/// A literal in our own source.
+impl MessageValue for &'static str {
+    fn phrase(&self) -> Phrase {
+        Phrase((*self).to_owned())
+    }
+}
+
+impl MessageValue for String {
+    fn phrase(&self) -> Phrase {
+        Phrase::untrusted(self)
+    }
+}
+
+/// A label has no hidden characters, but it can contain any words.
+impl MessageValue for Label {
+    fn phrase(&self) -> Phrase {
+        Phrase::untrusted(self.as_str())
+    }
+}
+
+impl MessageValue for Requirement {
+    fn phrase(&self) -> Phrase {
+        phrase!("{} of {}", self.approvals, self.group)
+    }
+}
+
+impl MessageValue for Check {
+    fn phrase(&self) -> Phrase {
+        Phrase::untrusted(&self.to_string())
+    }
+}
+
+impl<T: MessageValue> MessageValue for &T {
+    fn phrase(&self) -> Phrase {
+        T::phrase(self)
+    }
+}
+
+/// An optional part of a line. `None` shows nothing.
+impl<T: MessageValue> MessageValue for Option<T> {
+    fn phrase(&self) -> Phrase {
+        self.as_ref().map(T::phrase).unwrap_or_default()
+    }
+}
+
+/// Lists the types whose `Display` contains no free text.
+macro_rules! validated {
+    ($($name:ty),* $(,)?) => {
+        $(impl MessageValue for $name {
+            fn phrase(&self) -> Phrase {
+                Phrase::validated(self)
+            }
+        })*
+    };
+}
+
+validated! {
+    u8, u16, u32, u64, usize, Amount, Timestamp, Date, Position, Head, Digest, Bytes, Uuid,
+    AccountId, ClientId, DepositId, DifferenceId, FreezeId, KeyId, LogId, PersonId, ProposalId, SignerId, SubjectId,
+    TransferId, WalletId, Address, Asset, Network, TokenId, OutPoint, Function, Kind, About, ChainFact, FreezeScope,
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_plain_word_is_shown_without_quotes() {
+        for (text, shown) in [
+            ("exchange-1", "exchange-1"),
+            ("ab12:0", "ab12:0"),
+            ("", r#""""#),
+            ("a, b", r#""a, b""#),
+            ("O'Neil & Müller", r#""O'Neil & Müller""#),
+            ("株式会社", r#""株式会社""#),
+            ("Банк", r#""Банк""#),
+        ] {
+            assert_eq!(Phrase::untrusted(text).to_string(), shown);
+        }
+    }
+
+    #[test]
+    fn characters_that_could_mislead_are_escaped() {
+        for (text, shown) in [
+            ("a\nTo: b", r#""a\nTo: b""#),
+            ("a\"; only \\", r#""a\"; only \\""#),
+            ("\u{1b}[2K\r", r#""\u{1b}[2K\r""#),
+            ("a\u{202e}b\u{2028}", r#""a\u{202e}b\u{2028}""#),
+            ("To:   b", r#""To: \u{20} b""#),
+            ("\u{5d0} 12", r#""\u{5d0} 12""#),
+            ("e\u{301}\u{201d}", r#""e\u{301}\u{201d}""#),
+            ("\u{441}lients", r#""\u{441}lients""#),
+        ] {
+            assert_eq!(Phrase::untrusted(text).to_string(), shown);
+        }
+    }
+
+    #[test]
+    fn a_long_string_is_cut_and_identified_by_its_hash() {
+        let long = |last: &str| Phrase::untrusted(&("a".repeat(20_000) + last)).to_string();
+        assert!(long("b").len() < MAX_SHOWN + 100);
+        assert_ne!(long("b"), long("c"));
+    }
+}

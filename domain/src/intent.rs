@@ -2,7 +2,7 @@
 //! nonces and fee rates are chosen later, for each attempt.
 
 use crate::{
-    AccountId, Address, Amount, Asset, Network, Refusal, Rule, Sums, Timestamp, TransferId,
+    AccountId, Address, Amount, Asset, Digest, Network, Refusal, Rule, Sums, Timestamp, TransferId,
     WalletId, call::Call, policy::Label,
 };
 use serde::{Deserialize, Serialize};
@@ -63,9 +63,15 @@ const MIN_APPROVAL_TIME_S: u64 = 60;
 const MAX_REQUEST_BYTES: usize = 4_096;
 
 impl PaymentRequest {
-    /// Refuses one that expires before anybody could approve it.
-    pub(crate) fn check(&self, now: Timestamp) -> Result<(), Refusal> {
+    /// Refuses an invoice on a network that has none, a malformed one, and one that expires before it can be approved.
+    pub(crate) fn check(&self, network: Network, now: Timestamp) -> Result<(), Refusal> {
         let refuse = |reason: String| Rule::PaymentRequest.refuse(reason);
+        if !network.has_own_node() {
+            return refuse(format!("{network} has no invoices: name an address instead"));
+        }
+        if self.id.parse::<Digest>().map_or(true, |hash| hash.to_string() != self.id) {
+            return refuse("an invoice's payment hash has 64 lower-case hex digits".to_owned());
+        }
         if self.text.len() > MAX_REQUEST_BYTES {
             return refuse(format!("an invoice can have at most {MAX_REQUEST_BYTES} characters"));
         }

@@ -79,6 +79,10 @@ pub(super) fn request(state: &State, requested: &MoveRequested, now: Timestamp) 
     if !intent.is_on(holding.network) {
         return refuse(format!("the wallet is on {}", holding.network));
     }
+    // Nobody approves it, so it must not pay anybody's invoice.
+    if intent.request.is_some() {
+        return Rule::PaymentRequest.refuse("an internal transfer can't pay an invoice");
+    }
     if intent.account != limits.account || intent.fees_from != limits.account {
         return refuse(format!("its fee must come from account {}", limits.account));
     }

@@ -201,10 +201,6 @@ pub(super) fn check_move(state: &State, requested: &MoveRequested) -> Result<(),
         let reason = "a channel belongs to the wallet's own node, and its fee is added";
         return Rule::OwnNode.refuse(reason);
     }
-    // Nobody approves a move, so it must not pay an invoice of the peer.
-    if intent.request.is_some() {
-        return Rule::OwnNode.refuse("a channel is opened without an invoice");
-    }
     if is_channel(&intent.destination) != intent.amount.is_zero() {
         return Rule::OwnNode.refuse("a channel is opened with an amount, and closed without one");
     }

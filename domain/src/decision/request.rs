@@ -183,7 +183,7 @@ fn check_payment_request(state: &State, intent: &Intent, now: Timestamp) -> Resu
                        themselves";
         return Rule::DestinationAllowlist.refuse(reason);
     };
-    request.check(now)?;
+    request.check(intent.network, now)?;
     if let Some(other) = state.payment_requests.get(&request.id) {
         let reason = format!(
             "transfer {other} pays this invoice already: ask the payee for a new one to pay again"

@@ -30,13 +30,6 @@ fn listed(state: &State, id: ProposalId) -> Result<ListedProposal<'_>, Refusal> 
             Booking::MAX_LISTED
         ));
     }
-    // The server writes the payment hash. With a line break in it, it could add lines about the list's other proposals.
-    if let Subject::Transfer(transfer) = &opened.subject
-        && let Some(invoice) = &transfer.intent.request
-        && !invoice.id.bytes().all(|byte| byte.is_ascii_hexdigit())
-    {
-        return Rule::PaymentRequest.refuse("its payment hash is not hexadecimal: decline it");
-    }
     Ok(ListedProposal { context: proposal_context(state, id)?, opened })
 }
 

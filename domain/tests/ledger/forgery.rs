@@ -51,7 +51,7 @@ fn read_on<'a>(
 }
 
 /// Returns every way to change one value to another of its kind, or to leave one out.
-fn changes(value: &Value, path: &str) -> Vec<(String, Value)> {
+pub(crate) fn changes(value: &Value, path: &str) -> Vec<(String, Value)> {
     let within = |key: &str, inner: &Value, put: &dyn Fn(Value) -> Value| {
         changes(inner, &format!("{path}/{key}"))
             .into_iter()

@@ -425,14 +425,15 @@ fn channels_are_opened_with_peers_of_the_policy_and_nobody_else() {
             ..right.clone()
         },
         MoveRequested { internal: Move { to: VAULT, ..right.internal.clone() }, ..right.clone() },
-        // Otherwise whoever controls the server could pay the peer's invoices.
-        MoveRequested {
-            intent: Intent { request: invoiced(&book, 2, 3_600).request, ..right.intent.clone() },
-            ..right.clone()
-        },
     ] {
         book.refused(Command::RequestMove(wrong), Rule::OwnNode);
     }
+    // Otherwise whoever controls the server could pay the peer's invoices.
+    let intent = Intent { request: invoiced(&book, 2, 3_600).request, ..right.intent.clone() };
+    book.refused(
+        Command::RequestMove(MoveRequested { intent, ..right.clone() }),
+        Rule::PaymentRequest,
+    );
     book.put(Command::RequestMove(right)).unwrap();
     authorise(&mut book, 2);
     book.authorised(2, 1).unwrap();
@@ -550,4 +551,14 @@ fn observers_are_not_asked_about_our_own_node() {
     authorise(&mut book, 2);
     let lapsed = Lapsed { block: block(9) };
     book.put(Command::LapseTransfer { transfer: transfer(2), lapsed }).unwrap();
+}
+
+#[test]
+fn an_invoices_payment_hash_is_hexadecimal() {
+    let mut book = refilled();
+    for id in [txid(7).replace('0', "A"), format!("{}\nTo: x", txid(7)), String::new()] {
+        let mut intent = invoiced(&book, 2, 3_600);
+        intent.request.as_mut().unwrap().id = id;
+        book.refused(ask(&book, 2, intent), Rule::PaymentRequest);
+    }
 }

@@ -39,6 +39,7 @@ mod items;
 mod labels;
 mod lightning;
 mod lists;
+mod messages;
 mod names;
 mod observers;
 mod officers;

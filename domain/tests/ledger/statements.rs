@@ -78,21 +78,18 @@ fn a_payment_statement_says_how_much_arrives() {
     }
 }
 
+/// A compromised server once hid a whole false message in the payment hash of a Bitcoin withdrawal.
 #[test]
-fn the_statement_for_an_invoice_says_until_when_it_can_be_paid() {
+fn only_lightning_has_invoices() {
     let mut book = Book::with_officers();
-    let Command::RequestTransfer { intent, proposal, maker, expires_at } =
-        book.request(1, LTC_WALLET, 5_000)
-    else {
-        unreachable!()
-    };
-    let text = "lnbc1".to_owned();
-    let id = "ab".repeat(32);
-    let line = format!("\nInvoice:      valid until {expires_at}, payment hash {id}\n");
-    let intent = Intent { request: Some(PaymentRequest { text, id, expires_at }), ..intent };
-    book.put(Command::RequestTransfer { intent, proposal, maker, expires_at }).unwrap();
-    let text = book.statement(proposal, BEN, Answer::Approve);
-    assert!(text.contains(&line), "{text}");
+    for id in ["ab".repeat(32), "\n".repeat(20_000) + "PAY           0.001 BTC"] {
+        let mut command = book.request(1, LTC_WALLET, 5_000);
+        let Command::RequestTransfer { intent, expires_at, .. } = &mut command else {
+            unreachable!()
+        };
+        intent.request = Some(PaymentRequest { text: String::new(), id, expires_at: *expires_at });
+        book.refused(command, strongroom_domain::Rule::PaymentRequest);
+    }
 }
 
 #[test]
@@ -129,8 +126,8 @@ fn the_statement_for_a_ceremony_names_the_key_and_its_holders() {
     same_text("approve-key-ceremony.v1.txt", &book.statement(proposal, ANN, Answer::Approve));
 }
 
-#[test]
-fn statements_about_people_name_them_and_their_rights() {
+/// One change of each kind that an institution with officers can propose at once.
+pub(crate) fn people_changes() -> Vec<PeopleChange> {
     let groups = || [label("treasury")].into();
     let key = ApprovalKey::Ed25519 { key: public(&key_of(EVA.0)) };
     let eva = Person {
@@ -165,7 +162,7 @@ fn statements_about_people_name_them_and_their_rights() {
     let roles = [Role::Approver, Role::Officer].into();
     let mut witnessing = charter_with_officers().witnessing;
     witnessing.outside[0].key = public(&witness_key_of(9));
-    for change in [
+    vec![
         PeopleChange::Enrol(eva),
         PeopleChange::Remove { person: DAN },
         PeopleChange::ChangeRights { person: CAT, roles, groups: groups() },
@@ -177,7 +174,12 @@ fn statements_about_people_name_them_and_their_rights() {
         PeopleChange::ChangeWitnesses(witnessing),
         crate::signer_programs::admit(&[Digest([1; 32])]),
         new_log_keys(),
-    ] {
+    ]
+}
+
+#[test]
+fn statements_about_people_name_them_and_their_rights() {
+    for change in people_changes() {
         let name = format!("approve-{}.v1.txt", change.name());
         same_text(&name, &asks(&mut Book::with_officers(), Subject::People(change)));
     }

@@ -1,0 +1,247 @@
+//! Properties of the approval message of every kind of proposal: no string can add a line or hide in one, and no two
+//! proposals read alike. The proposals are altered after the fact, so the properties don't rely on any validation.
+
+use crate::{
+    book::*, calls, clearances, fixed, forgery::changes, golden::histories, governance::propose,
+    names::*, statements::people_changes,
+};
+use proptest::{prelude::*, sample::Index};
+use serde::{Serialize, de::DeserializeOwned};
+use serde_json::Value;
+use std::{collections::BTreeSet, sync::LazyLock};
+use strongroom_domain::{
+    Address, Amount, Event, Network, ProposalId, State, Stream,
+    policy::{Delay, Destination, Policy, PolicyRule, Scope, Threshold, is_hidden},
+    proposal::{ProposalEvent, Subject},
+    proposal_context,
+    statement::{self, Answer, policy_differences},
+};
+
+/// An open proposal, and the state right after it was opened.
+struct Sample {
+    state: State,
+    id: ProposalId,
+}
+
+/// One proposal for each shape of message that the test histories produce.
+static SAMPLES: LazyLock<Vec<Sample>> = LazyLock::new(|| {
+    let mut logs = histories();
+    logs.extend([clearances::cleared_by_officers().history, calls::called().history]);
+    let mut book = Book::with_officers();
+    for (change, n) in people_changes().into_iter().zip(1..) {
+        book.put(propose(&book, n, Subject::People(change))).unwrap();
+    }
+    logs.push(book.history);
+    let mut shapes = BTreeSet::new();
+    let mut samples = Vec::new();
+    for log in logs {
+        let mut state = State::default();
+        for recorded in log {
+            state.evolve(&recorded).unwrap();
+            for (stream, event) in recorded.events {
+                let (Stream::Proposal(id), Event::Proposal(ProposalEvent::Opened(_))) =
+                    (stream, event)
+                else {
+                    continue;
+                };
+                let text = message(&state, id, None);
+                let starts = text.lines().map(|line| line.chars().take(10).collect::<String>());
+                if shapes.insert(starts.collect::<BTreeSet<_>>()) {
+                    samples.push(Sample { state: state.clone(), id });
+                }
+            }
+        }
+    }
+    samples
+});
+
+/// Renders a proposal's message, optionally with another subject in its place.
+fn message(state: &State, id: ProposalId, subject: Option<Subject>) -> String {
+    let mut answers = state.proposals[&id].answers().unwrap().clone();
+    if let Some(subject) = subject {
+        // Opening a proposal copies its delay, and the message shows the copy.
+        if let Subject::Transfer(transfer) = &subject {
+            answers.opened.delay_s = transfer.delay_s;
+        }
+        answers.opened.subject = subject;
+    }
+    statement::approval(
+        state,
+        &proposal_context(state, id).unwrap(),
+        &answers,
+        Answer::Approve,
+        ANN,
+    )
+}
+
+fn parse<T: DeserializeOwned>(json: &str) -> Option<T> {
+    serde_json::from_str(json).ok()
+}
+
+/// Every other value that differs from this one in a single field, with the field's path.
+fn variants<T: Serialize + DeserializeOwned + PartialEq>(value: &T) -> Vec<(String, T)> {
+    let changed = changes(&serde_json::to_value(value).unwrap(), "").into_iter();
+    let parsed = changed.filter_map(|(path, json)| Some((path, parse(&json.to_string())?)));
+    parsed.filter(|(_, other)| other != value).collect()
+}
+
+/// Collects all strings of a JSON value, including the keys of objects.
+fn collect_strings(value: &Value, strings: &mut BTreeSet<String>) {
+    match value {
+        Value::String(text) => drop(strings.insert(text.clone())),
+        Value::Array(items) => items.iter().for_each(|item| collect_strings(item, strings)),
+        Value::Object(fields) => {
+            strings.extend(fields.keys().cloned());
+            fields.values().for_each(|field| collect_strings(field, strings));
+        }
+        _ => {}
+    }
+}
+
+impl Sample {
+    fn subject(&self) -> &Subject {
+        &self.state.proposals[&self.id].answers().unwrap().opened.subject
+    }
+
+    /// The strings of the proposal, and of the rest of the state, that its message shows.
+    fn shown_strings(&self) -> Vec<String> {
+        let text = message(&self.state, self.id, None);
+        let mut strings = BTreeSet::new();
+        collect_strings(&serde_json::to_value(&self.state).unwrap(), &mut strings);
+        // Nothing but a UUID parses as an id, and trying each of them would take most of the time.
+        let is_shown =
+            |string: &String| text.contains(string) && string.parse::<uuid::Uuid>().is_err();
+        strings.into_iter().filter(is_shown).collect()
+    }
+
+    /// Puts `hostile` wherever the state has `honest`. Returns whether its types accept that.
+    fn check_injection(&self, honest: &str, hostile: &str) -> bool {
+        let json = serde_json::to_string(&self.state).unwrap();
+        let [honest, hostile] = [honest, hostile].map(|text| Value::from(text).to_string());
+        let Some(state) = parse::<State>(&json.replace(&honest, &hostile)) else { return false };
+        let before = message(&self.state, self.id, None);
+        let after = message(&state, self.id, None);
+        // An altered string can break a reference within the state, and then lines are left out.
+        assert!(after.lines().count() <= before.lines().count(), "{honest} added lines:\n{after}");
+        assert!(!after.chars().any(|c| c != '\n' && is_hidden(c)), "{honest}:\n{after:?}");
+        assert!(after.lines().all(|line| line.len() < 5_000), "{honest} floods the screen");
+        true
+    }
+}
+
+#[test]
+fn the_samples_have_every_kind_of_proposal() {
+    let kinds: BTreeSet<_> = SAMPLES.iter().map(|sample| sample.subject().name()).collect();
+    assert_eq!(kinds, Subject::NAMES.iter().copied().collect());
+}
+
+#[test]
+fn no_field_can_add_a_line() {
+    let hostile = "\n\r\u{1b}[2J\u{202e}\u{2028}PAY           1 BTC\n".repeat(200);
+    let mut accepted = 0;
+    for sample in SAMPLES.iter() {
+        for honest in sample.shown_strings() {
+            accepted += usize::from(sample.check_injection(&honest, &hostile));
+        }
+    }
+    assert!(accepted >= 10, "only {accepted} fields took the hostile string");
+}
+
+proptest! {
+    #![proptest_config(fixed(256))]
+
+    #[test]
+    fn no_string_can_add_a_line(sample: Index, field: Index, hostile in r#"[\n\r\t "\\:;,aP\u{1b}\u{85}\u{202e}\u{5d0}]{0,12}|\PC{1,200}"#) {
+        let sample = sample.get(&SAMPLES);
+        let shown = sample.shown_strings();
+        sample.check_injection(field.get::<String>(&shown), &hostile);
+    }
+}
+
+/// Both messages name the same entry of the log, so its hash can't be what tells them apart.
+#[test]
+fn two_different_proposals_never_render_the_same_message() {
+    let mut unshown = BTreeSet::new();
+    for sample in SAMPLES.iter() {
+        let mut messages = BTreeSet::from([message(&sample.state, sample.id, None)]);
+        let mut subjects = Vec::new();
+        for (path, other) in variants(sample.subject()) {
+            if !subjects.contains(&other)
+                && !messages.insert(message(&sample.state, sample.id, Some(other.clone())))
+            {
+                unshown.insert(path);
+            }
+            subjects.push(other);
+        }
+    }
+    assert!(unshown.is_empty(), "approvers can't see {unshown:#?}");
+}
+
+/// The message also has the policy's hash, but no approver can read a change from that.
+#[test]
+fn every_change_to_a_policy_is_shown_in_words() {
+    for sample in SAMPLES.iter() {
+        let Subject::PolicyChange(proposed) = sample.subject() else { continue };
+        for (path, other) in variants(proposed).into_iter().filter(|(path, _)| path != "/version") {
+            let differences = policy_differences(proposed, &other);
+            assert!(!differences.is_empty(), "{path}");
+            assert!(
+                differences.iter().all(|difference| difference.before != difference.after),
+                "{path}"
+            );
+        }
+    }
+}
+
+/// A policy with which anybody can be paid, and large withdrawals to them wait.
+fn paying_anybody() -> Policy {
+    let mut policy = policy();
+    policy.destinations.push(destination(Address::ANY, "clients"));
+    let over = Some(Threshold::Amount { asset: LTC, units: Amount::new(100_000_000) });
+    let scope = Scope { destinations: [label("clients")].into(), over, ..Scope::default() };
+    policy.rules.push(PolicyRule { scope, ..rule("large-waits", Delay { seconds: 3_600 }) });
+    policy
+}
+
+fn destination(at: &str, name: &str) -> Destination {
+    let network = Network::LITECOIN_REGTEST;
+    Destination { network, address: address(at), label: label(name), calls: Vec::new() }
+}
+
+/// The new sentences of all parts that differ.
+fn shown_after(change: impl FnOnce(&mut Policy)) -> Vec<String> {
+    let mut next = paying_anybody();
+    change(&mut next);
+    let differences = policy_differences(&paying_anybody(), &next).into_iter();
+    differences.filter_map(|part| Some(format!("{}: {}", part.name, part.after?))).collect()
+}
+
+#[test]
+fn a_label_cannot_imitate_the_rest_of_a_scope() {
+    let words = "clients; only above 1.00000000 LTC (100000000 litoshi) of litecoin-regtest/ltc";
+    let shown = shown_after(|policy| {
+        let scope = Scope { destinations: [label(words)].into(), ..Scope::default() };
+        policy.rules.last_mut().unwrap().scope = scope;
+    });
+    assert!(
+        shown
+            .iter()
+            .any(|line| line.starts_with("rule large-waits")
+                && line.contains(&format!("\"{words}\"")))
+    );
+}
+
+#[test]
+fn a_destination_shows_which_rules_it_escapes() {
+    let shown = shown_after(|policy| policy.destinations.push(destination("rltc1qnew", "new")));
+    assert!(shown[0].ends_with("EXEMPT from rules for other addresses: large-waits"), "{shown:?}");
+}
+
+#[test]
+fn an_address_cannot_pass_for_the_wildcard() {
+    let mut old = policy();
+    old.destinations.push(destination("anybody", "clients"));
+    let mut new = policy();
+    new.destinations.push(destination(Address::ANY, "clients"));
+    assert_eq!(policy_differences(&old, &new).len(), 2);
+}

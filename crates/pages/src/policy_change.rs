@@ -165,6 +165,7 @@ fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Resul
         PolicyEdit::RemoveDestination { network, remove } => {
             next.destinations
                 .retain(|listed| listed.network != *network || listed.address.as_str() != remove);
+            next.rules = next.without_unlisted_labels(&next.rules);
         }
     }
     if next == *policy {

@@ -1,14 +1,12 @@
 //! A policy as sentences, and what differs between two policies. The sentences are those that approvers sign, with
 //! shorter amounts and with names for ids.
 
-use std::collections::BTreeSet;
-
 use askama::Template;
 use strongroom_domain::{
     Amount, PersonId,
     labels::Labelled,
     policy::{CENTS, Policy},
-    statement::policy_facts,
+    statement::{PolicyDifference, policy_differences},
 };
 
 use crate::{
@@ -71,20 +69,12 @@ impl ChangedFact {
 
 /// Says what `new` changes in `old`.
 pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> Markup {
-    let old_facts = policy_facts(old);
-    let new_facts = policy_facts(new);
-    let names: BTreeSet<&String> = old_facts.keys().chain(new_facts.keys()).collect();
-    // The exact facts are compared, so that shortening them can't hide a change.
-    let changed = names.into_iter().filter(|name| old_facts.get(*name) != new_facts.get(*name));
-    let facts = changed.map(|name| {
-        let sentence = |policy: &Policy, fact: Option<&String>| match fact {
-            // Anybody who proposes can choose a destination's label, so it is shown as it is.
-            Some(fact) if name.starts_with(DESTINATION_FACT) => fact.clone(),
-            Some(fact) => readable(context, policy, fact),
-            None => String::new(),
+    let facts = policy_differences(old, new).into_iter().map(|difference| {
+        let PolicyDifference { name, before, after } = difference;
+        let sentence = |policy, fact: Option<String>| {
+            fact.map(|fact| readable(context, policy, &fact)).unwrap_or_default()
         };
-        let old_sentence = sentence(old, old_facts.get(name));
-        ChangedFact::new(name, &old_sentence, &sentence(new, new_facts.get(name)))
+        ChangedFact::new(&name, &sentence(old, before), &sentence(new, after))
     });
     markup(&ChangedFacts { facts: facts.collect() })
 }
@@ -92,6 +82,10 @@ pub(super) fn differences(context: &PageContext, old: &Policy, new: &Policy) -> 
 /// Shortens the amounts in a fact of this policy, and replaces ids by the names that the person may read.
 pub(super) fn readable(context: &PageContext, policy: &Policy, fact: &str) -> String {
     const SEPARATORS: [char; 3] = [' ', ',', ';'];
+    // Whoever proposes a policy chooses its labels, so one could imitate an amount or an id. Those are in quotes.
+    if fact.contains('"') || fact.starts_with("known as ") {
+        return fact.to_owned();
+    }
     let currency = policy.prices.as_ref().map(|source| source.currency.to_string());
     let shortened = with_short_amounts(fact, &currency.unwrap_or_default().to_uppercase());
     let pieces = shortened.split_inclusive(SEPARATORS).map(|piece| {

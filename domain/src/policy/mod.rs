@@ -183,6 +183,24 @@ impl Policy {
         self.listed(network, address).map(|destination| &destination.label)
     }
 
+    fn destination_labels(&self) -> BTreeSet<Label> {
+        self.destinations.iter().map(|destination| destination.label.clone()).collect()
+    }
+
+    /// Returns `rules` without the destination labels that this policy's allowlist lacks, and without the rules that
+    /// select only such labels. Under this allowlist, the result decides every transfer as `rules` do.
+    ///
+    /// Call it after removing a destination, because [`Self::check`] refuses a label that matches nothing.
+    pub fn without_unlisted_labels(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
+        let labels = self.destination_labels();
+        let pruned = rules.iter().cloned().filter_map(|mut rule| {
+            let is_for_all = rule.scope.destinations.is_empty();
+            rule.scope.destinations.retain(|label| labels.contains(label));
+            (is_for_all || !rule.scope.destinations.is_empty()).then_some(rule)
+        });
+        pruned.collect()
+    }
+
     /// Returns the client's class. Without one of this policy it is the lowest, because rules for classes would otherwise
     /// not apply to deposits of clients who aren't admitted yet.
     pub fn class<'a>(&'a self, clients: &'a Clients, client: ClientId) -> Option<&'a Label> {

@@ -134,3 +134,15 @@ fn a_transfers_proposal_is_not_enacted_as_a_policy() {
     book.put(book.request(1, LTC_WALLET, 1_000)).unwrap();
     book.refused(Command::EnactPolicy { proposal: transfer_proposal(1) }, Rule::ProposalKind);
 }
+
+/// The label once imitated the words of the scope that it replaced, so the change didn't show.
+#[test]
+fn a_rule_cannot_select_a_destination_label_that_matches_nothing() {
+    let mut book = Book::funded();
+    let disguised = propose(&book, PROPOSAL, |policy| {
+        let words =
+            "exchange-ltc; only above 1.00000000 LTC (100000000 litoshi) of litecoin-regtest/ltc";
+        policy.rules[0].scope.destinations = [label(words)].into();
+    });
+    book.refused(disguised, Rule::PolicyInvalid);
+}

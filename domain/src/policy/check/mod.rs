@@ -36,10 +36,19 @@ impl Policy {
         if self.rules.len() > MAX_RULES {
             return invalid(format!("a policy has {MAX_RULES} rules at most"));
         }
+        let labels = self.destination_labels();
         let mut ids = BTreeSet::new();
         for rule in &self.rules {
             if !ids.insert(&rule.id) {
                 return invalid(format!("two rules are called {}", rule.id));
+            }
+            // Such a rule reads as if it protected something, but never applies.
+            if let Some(label) = rule.scope.destinations.difference(&labels).next() {
+                return invalid(format!(
+                    "rule {}: no destination on the allowlist has the label `{label}`: correct the label, or \
+                     remove it from the rule",
+                    rule.id
+                ));
             }
             self.check_rule(rule).map_err(|Refusal { rule: kind, reason }| {
                 Refusal::new(kind, format!("rule {}: {reason}", rule.id))

@@ -21,9 +21,12 @@ impl Policy {
     /// and no shorter wait. The refusal names the first part that may be looser.
     pub fn tightens(&self, old: &Self) -> Result<(), Refusal> {
         self.settings_tighten(old)?;
-        for old_rule in &old.rules {
+        // A destination that is removed also leaves the scopes that selected it.
+        let rules = self.without_unlisted_labels(&self.rules);
+        let old_rules = self.without_unlisted_labels(&old.rules);
+        for old_rule in &old_rules {
             let id = &old_rule.id;
-            match self.rules.iter().find(|rule| rule.id == *id) {
+            match rules.iter().find(|rule| rule.id == *id) {
                 Some(rule) if rule == old_rule => {}
                 Some(rule) if rule.scope == old_rule.scope => {
                     if !rule.demand.tightens(Some(&old_rule.demand)) {
@@ -35,8 +38,8 @@ impl Policy {
                 None => return looser(format!("rule {id} is missing")),
             }
         }
-        for rule in &self.rules {
-            let is_old = old.rules.iter().any(|old_rule| old_rule.id == rule.id);
+        for rule in &rules {
+            let is_old = old_rules.iter().any(|old_rule| old_rule.id == rule.id);
             if !is_old && !old.is_tightened_by(rule) {
                 return looser(format!("the new rule {} may let more pass than before", rule.id));
             }

@@ -355,3 +355,24 @@ fn a_rule_for_observers_lets_one_officer_add_sanctions_lists() {
         assert_eq!(after.tightens(&before).is_ok(), is_tighter);
     }
 }
+
+#[test]
+fn a_removed_destination_leaves_the_permits_that_selected_it() {
+    let only = |labels: &[&str]| Scope {
+        destinations: labels.iter().map(|name| label(name)).collect(),
+        ..Scope::default()
+    };
+    let old = policy([
+        scoped("y-both", only(&["exchange", "bank"]), Demand::Permit),
+        scoped("z-one", only(&["bank"]), Demand::Permit),
+    ]);
+    let mut new = old.clone();
+    new.destinations.retain(|destination| destination.label != label("bank"));
+    assert!(new.check().is_err());
+    new.rules = new.without_unlisted_labels(&new.rules);
+    assert_eq!((new.check(), new.tightens(&old)), (Ok(()), Ok(())));
+    assert_eq!(new.rules.last(), Some(&scoped("y-both", only(&["exchange"]), Demand::Permit)));
+    // An empty set selects every destination.
+    new.rules.push(scoped("z-one", only(&[]), Demand::Permit));
+    assert!(new.tightens(&old).is_err());
+}

@@ -2,7 +2,6 @@
 
 use std::{
     fmt::Write as _,
-    io::stdin,
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -179,14 +178,10 @@ impl Sign {
             let reason = format!("the draft doesn't contain this key for {person}");
             return Err(Refusal::new(Rule::ApprovalKeyUnknown, reason).into());
         }
-        say.text(&draft.text())?;
-        if !self.yes {
-            say.text("\nType `sign` to sign this charter: ")?;
-            let mut line = String::new();
-            stdin().read_line(&mut line).context("can't read standard input")?;
-            if line.trim() != "sign" {
-                bail!("not signed: expected the word `sign`");
-            }
+        if self.yes {
+            say.text(&draft.text())?;
+        } else {
+            say.confirm(&draft.text(), "sign")?;
         }
         let signature = approval_key.sign(&statement::founding(&draft.charter))?;
         // An approver without a card has no token yet, and gets one from `token issue`.

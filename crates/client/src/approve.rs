@@ -2,9 +2,8 @@
 //! that names another proposal, person or answer. Several proposals have one statement together.
 
 use std::fmt::Display;
-use std::io::{BufRead as _, stdin};
 
-use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use anyhow::{Result, anyhow, ensure};
 use clap::Args;
 use serde_json::{Value, json};
 use strongroom_domain::{Head, PersonId, ProposalId, policy::is_hidden, statement::Answer};
@@ -70,16 +69,7 @@ impl Approve {
 
     /// Shows the text, and fails unless the person wants to sign it.
     fn confirm(&self, text: &str, answer: Answer, say: &mut Say<'_>) -> Result<()> {
-        say.text(&format!("{text}\n"))?;
-        if !self.yes {
-            say.text(&format!("Type `{}` to sign this text: ", word(answer)))?;
-            let mut line = String::new();
-            stdin().lock().read_line(&mut line).context("can't read standard input")?;
-            if line.trim() != word(answer) {
-                bail!("not signed: expected the word `{}`", word(answer));
-            }
-        }
-        Ok(())
+        if self.yes { say.text(&format!("{text}\n")) } else { say.confirm(text, word(answer)) }
     }
 }
 

@@ -2,11 +2,20 @@
 //!
 //! A command's error is only printed. Its text contains paths, ids and reasons, but no secrets.
 
-use std::{fmt::Display, fs, io::Write, path::Path};
+use std::{
+    fmt::Display,
+    fs,
+    io::{BufRead, Write, stdin},
+    path::Path,
+};
 
-use anyhow::{Result, anyhow};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_domain::policy::{Label, LabelError};
+use strongroom_secrets::terminal_size;
+
+/// Starts each further row of a line that is wider than the terminal, so that no value can pass for a line of its own.
+const CONTINUATION: &str = "    | ";
 
 /// Writes answers to standard output. Logs go to standard error.
 pub struct Say<'a>(&'a mut dyn Write);
@@ -21,6 +30,44 @@ impl<'a> Say<'a> {
         written.map_err(|error| anyhow!("can't write to standard output: {error}"))
     }
 
+    /// Shows a message that is about to be signed, and fails unless the user then types `word`.
+    ///
+    /// On a terminal the message is shown one screen at a time, so that no part of it scrolls by unread.
+    pub fn confirm(&mut self, message: &str, word: &str) -> Result<()> {
+        let size = terminal_size().filter(|(columns, rows)| *columns > 0 && *rows > 0);
+        self.confirm_from(&mut stdin().lock(), size, message, word)
+    }
+
+    fn confirm_from(
+        &mut self,
+        input: &mut impl BufRead,
+        size: Option<(u16, u16)>,
+        message: &str,
+        word: &str,
+    ) -> Result<()> {
+        let mut expect = |say: &mut Self, prompt: &str, expected: &str| {
+            say.text(prompt)?;
+            let mut line = String::new();
+            let length = input.read_line(&mut line).context("can't read standard input")?;
+            Ok::<_, anyhow::Error>(length > 0 && line.trim() == expected)
+        };
+        let screens = size.map_or_else(|| vec![message.to_owned()], |size| screens(message, size));
+        for (screen, number) in screens.iter().zip(1..) {
+            self.text(screen)?;
+            if number < screens.len() {
+                let prompt =
+                    format!("-- Screen {number} of {}. Press Enter for more --", screens.len());
+                ensure!(
+                    expect(self, &prompt, "")?,
+                    "not signed: read the message to its end first"
+                );
+            }
+        }
+        let prompt = format!("\nType `{word}` to sign this text: ");
+        ensure!(expect(self, &prompt, word)?, "not signed: expected the word `{word}`");
+        Ok(())
+    }
+
     /// Fields are sorted by their names, so that their order doesn't depend on how the program was built.
     pub fn json(&mut self, value: &impl Serialize) -> Result<()> {
         let mut value = serde_json::to_value(value)?;
@@ -28,6 +75,29 @@ impl<'a> Say<'a> {
         let text = serde_json::to_string_pretty(&value)?;
         self.text(&format!("{text}\n"))
     }
+}
+
+/// Splits a message into screens that each leave two rows for a prompt.
+fn screens(message: &str, (columns, rows): (u16, u16)) -> Vec<String> {
+    let columns = usize::from(columns).max(2 * CONTINUATION.len());
+    let mut wrapped = Vec::new();
+    for line in message.lines() {
+        let mut row = String::new();
+        let mut used = 0;
+        for character in line.chars() {
+            // Of the characters in messages, only Chinese, Japanese and Korean ones take two cells.
+            let width = if character >= '\u{3000}' { 2 } else { 1 };
+            if used + width > columns {
+                wrapped.push(std::mem::replace(&mut row, CONTINUATION.to_owned()));
+                used = CONTINUATION.len();
+            }
+            row.push(character);
+            used += width;
+        }
+        wrapped.push(row);
+    }
+    let height = usize::from(rows).saturating_sub(2).max(1);
+    wrapped.chunks(height).map(|rows| rows.join("\n") + "\n").collect()
 }
 
 /// Runs asynchronous work to its end.
@@ -55,4 +125,32 @@ pub fn cant_read(path: &Path, reason: impl Display) -> anyhow::Error {
 
 pub fn cant_write(path: &Path, reason: impl Display) -> anyhow::Error {
     anyhow!("can't write {}: {reason}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Say, screens};
+
+    #[test]
+    fn a_wrapped_value_cannot_start_a_row() {
+        let message = "Known as: abTo: x\n日本語の名前です\nlast\n";
+        let expected = ["Known as: ab\n    | To: x\n日本語の名前\n", "    | です\nlast\n"];
+        assert_eq!(screens(message, (12, 5)), expected);
+    }
+
+    #[test]
+    fn a_long_message_is_signed_only_after_every_screen() {
+        let confirm = |typed: &str, size| {
+            let message = "line\n".repeat(50);
+            Say::to(&mut Vec::new())
+                .confirm_from(&mut typed.as_bytes(), size, &message, "approve")
+                .is_ok()
+        };
+        let terminal = Some((80, 24));
+        assert!(confirm("\n\napprove\n", terminal));
+        for typed in ["", "approve\n", "\napprove\n", "\n\n\n"] {
+            assert!(!confirm(typed, terminal), "{typed:?}");
+        }
+        assert!(confirm("approve\n", None));
+    }
 }

@@ -130,6 +130,8 @@ pub struct State {
     pub paid: PaidDestinations,
     /// Recent payments, for limits over time.
     pub usage: Usage,
+    /// The debits of recent book transfers, while the policy limits them.
+    pub(crate) book_usage: Usage,
 }
 
 impl State {
@@ -395,6 +397,9 @@ impl State {
         event: &ProposalEvent,
         time: Timestamp,
     ) -> Result<(), Corrupt> {
+        if let ProposalEvent::Fulfilled(_) = event {
+            self.count_book_transfer(id, time);
+        }
         let proposal = self.proposals.entry(id).or_default();
         let maker = proposal.answers().map(|answers| answers.opened.maker);
         proposal.evolve(event, time)?;
@@ -411,6 +416,18 @@ impl State {
             }
         }
         Ok(())
+    }
+
+    /// Counts a proposal towards the limits on book transfers, if it is one.
+    fn count_book_transfer(&mut self, id: ProposalId, time: Timestamp) {
+        let opened = self.proposal(id).answers().map(|answers| &answers.opened);
+        if let Some(Opened { subject: Subject::Book(booking), maker, .. }) = opened
+            && self.policy().is_ok_and(Policy::limits_book_transfers)
+        {
+            for debit in booking.debits(self, *maker) {
+                self.book_usage.count_final(debit.groups(), debit.asset, debit.amount, time);
+            }
+        }
     }
 
     fn apply_deposit(

@@ -91,7 +91,7 @@ fn may_admit(policy: &Policy, status: &ClientStatus, at: Timestamp) -> bool {
 }
 
 /// Refuses to pay for a client who isn't active, if the policy has classes of clients.
-pub(super) fn check_active(state: &State, client: ClientId) -> Result<(), Refusal> {
+pub(crate) fn check_active(state: &State, client: ClientId) -> Result<(), Refusal> {
     let Some(rules) = rules(state.policy()?) else { return Ok(()) };
     let reason = match state.clients.status(client) {
         Some(ClientStatus::Active { class, .. }) if rank(rules, class).is_some() => return Ok(()),
@@ -105,7 +105,7 @@ pub(super) fn check_active(state: &State, client: ClientId) -> Result<(), Refusa
 }
 
 /// Refuses new transfers of a client who isn't active, or whose review is overdue.
-pub(super) fn check_request(
+pub(crate) fn check_request(
     state: &State,
     client: ClientId,
     now: Timestamp,

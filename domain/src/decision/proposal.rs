@@ -90,7 +90,7 @@ pub(super) fn propose(
     }
     let NewProposal { id, maker, .. } = new_proposal;
     let quorums = subject.quorums(state)?;
-    subject.question().check(state, &ApprovedProposal { id, maker, quorums: &quorums })?;
+    subject.question().check(state, &ApprovedProposal { id, maker, quorums: &quorums, now })?;
     open(state, new_proposal, subject, quorums, now)
 }
 
@@ -132,7 +132,7 @@ pub(super) fn record_answer(
     if !events.any(|event| matches!(event, Event::Proposal(ProposalEvent::QuorumReached(_)))) {
         return Ok(events);
     }
-    let approved = ApprovedProposal { id, maker: *maker, quorums };
+    let approved = ApprovedProposal { id, maker: *maker, quorums, now };
     let events = events.and(question.carry_out(state, &approved)?);
     Ok(if question.stays_approved() { events } else { events.and(fulfilled(id)) })
 }

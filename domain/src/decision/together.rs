@@ -99,7 +99,8 @@ fn approve_one(
     if let Subject::Book(booking) = &answers.opened.subject
         && events.any(|event| matches!(event, Event::Account(_)))
     {
-        booked.add(state, id, booking)?;
+        let Opened { maker, quorums, .. } = &answers.opened;
+        booked.add(state, &ApprovedProposal { id, maker: *maker, quorums, now }, booking)?;
     }
     Ok(events)
 }
@@ -110,7 +111,7 @@ pub fn why_left_out(state: &State, id: ProposalId, person: PersonId, now: Timest
         can_answer(state, id, person, now)?;
         let Opened { subject, maker, quorums, .. } =
             &state.proposal(id).answers_unless_closed()?.opened;
-        subject.question().check(state, &ApprovedProposal { id, maker: *maker, quorums })
+        subject.question().check(state, &ApprovedProposal { id, maker: *maker, quorums, now })
     };
     check().err().unwrap_or_else(|| {
         let reason = "it didn't fit the balances before the list, but does now: approve it again";

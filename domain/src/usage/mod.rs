@@ -172,10 +172,7 @@ impl Usage {
     pub fn count(&mut self, requested: Requested) {
         let Requested { transfer, asset, time, .. } = requested;
         let tally = Tally::one(requested.amount, requested.value);
-        // The audit refuses a log whose time runs backwards, but the sums must not depend on that.
-        let hour = self.hour.max(hour_of(time));
-        let begins_hour = hour > self.hour;
-        self.hour = hour;
+        let hour = self.advance_to(time);
         self.counted = self.counted.saturating_add(1);
         let groups = [
             CountedFor::Wallet(requested.wallet),
@@ -188,12 +185,33 @@ impl Usage {
         let open = OpenRequest { number: self.counted, hour, asset, tally, groups };
         self.open_since.insert((hour, transfer));
         self.open.insert(transfer, open);
-        if begins_hour {
+    }
+
+    /// Counts an amount that has already moved, so that it is never freed or judged again.
+    pub(crate) fn count_final(
+        &mut self,
+        groups: impl IntoIterator<Item = CountedFor>,
+        asset: Asset,
+        amount: Amount,
+        time: Timestamp,
+    ) {
+        self.advance_to(time);
+        for group in groups {
+            self.add(group, asset, Tally::one(amount, None));
+        }
+    }
+
+    /// Returns the hour in which something at `time` counts, and prunes old sums if that hour is new.
+    fn advance_to(&mut self, time: Timestamp) -> u64 {
+        // The audit refuses a log whose time runs backwards, but the sums must not depend on that.
+        if hour_of(time) > self.hour {
+            self.hour = hour_of(time);
             // Each group's turn comes once a day, because no request should wait for all of them.
             for _ in 0..=self.sums.len() / 24 {
                 self.tidy_next_group();
             }
         }
+        self.hour
     }
 
     /// Adds a transfer to the sums of a group.

@@ -249,7 +249,7 @@ fn signers_check_each_member_and_name_the_bad_one() {
     policy.destinations.pop();
     unlisted.put(Command::TightenPolicy { policy, person: OLA }).unwrap();
     for (book, rule) in
-        [(frozen, Rule::Frozen), (expired, Rule::SignerExpired), (unlisted, Rule::SignerPolicy)]
+        [(&frozen, Rule::Frozen), (&expired, Rule::SignerExpired), (&unlisted, Rule::SignerPolicy)]
     {
         let refusal = book.authorised(BATCH, 1).unwrap_err();
         assert_eq!(refusal.rule, rule, "{refusal}");

@@ -9,7 +9,7 @@ use crate::{
     governance::{self, proposal_id},
     institution::{OLA, charter_with_officers},
     names::*,
-    orders, policy, tokens,
+    orders, policy, rules, tokens,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
@@ -18,7 +18,7 @@ use strongroom_domain::{
     account::LedgerAccount,
     decide,
     freeze::{self, FreezeScope},
-    policy::Requirement,
+    policy::{BookVelocity, LimitPer, PolicyRule, Requirement, Scope, Velocity, VelocityLimit},
     proposal::{Booking, ProveReserves, Subject},
     reserves::Claims,
     statement::Answer,
@@ -27,7 +27,7 @@ use strongroom_ledger::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
 
 /// A second client, who has nothing at first.
-const BUYER: ClientId = ClientId(Uuid::from_u128(0x5c));
+pub(crate) const BUYER: ClientId = ClientId(Uuid::from_u128(0x5c));
 pub(crate) const BUYER_LTC: AccountId = AccountId(Uuid::from_u128(0x2c));
 const BUYER_ETH: AccountId = AccountId(Uuid::from_u128(0x2d));
 const POLICY_PROPOSAL: ProposalId = ProposalId(Uuid::from_u128(0x9c));
@@ -124,6 +124,7 @@ fn to_each(reference: &str, payer: AccountId, accounts: &[AccountId], units: u12
 /// The buyer gets 5 000 in ether, and pays 3 000 of it for 1 000 in LTC.
 pub(crate) fn traded() -> Book {
     let mut book = exchange();
+    limit(&mut book, LimitPer::Client, MONEY);
     carry_out(&mut book, &between("gift", ETH_ACCOUNT, BUYER_ETH, 5_000));
     let mut trade = sale("trades", 1_000);
     trade.from.extend(side(&[BUYER_ETH], 3_000));
@@ -361,7 +362,7 @@ fn readers_accept_postings_only_with_the_last_approval() {
 }
 
 #[test]
-fn approvers_read_each_account_of_a_small_booking() {
+fn approvers_read_each_account_of_a_booking() {
     let mut book = exchange();
     let proposal = open(&mut book, &sale("trades", 1_000));
     let text = book.statement(proposal, ANN, Answer::Approve);
@@ -369,11 +370,11 @@ fn approvers_read_each_account_of_a_small_booking() {
 BOOK          from 1 accounts to 1, without a transaction on any chain
 Reference:    "trades"
 Ordered on:   2026-11-22
-In all:       0.00001000 LTC (1000 litoshi)
-From:         0.00001000 LTC (1000 litoshi)
+In all:       0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
+From:         0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
   Account:    00000000-0000-0000-0000-000000000020
   Of client:  00000000-0000-0000-0000-000000000050
-To:           0.00001000 LTC (1000 litoshi)
+To:           0.00001000 LTC (1000 litoshi) of litecoin-regtest/ltc
   Account:    00000000-0000-0000-0000-00000000002c
   Of client:  00000000-0000-0000-0000-00000000005c
 
@@ -381,23 +382,85 @@ Asked by:"#;
     assert!(text.contains(question), "{text}");
 }
 
+/// Above ten accounts, approvers once signed without seeing any.
 #[test]
-fn approvers_read_only_the_sums_of_more_than_10_accounts() {
+fn approvers_read_each_account_of_a_large_booking() {
     let mut book = exchange();
-    let accounts = open_accounts(&mut book, LTC, 10);
-    let small = open(&mut book, &to_each("fees", LTC_ACCOUNT, &accounts[1..], 100));
-    assert_eq!(book.statement(small, ANN, Answer::Approve).matches("  Account: ").count(), 10);
+    let accounts = open_accounts(&mut book, LTC, 50);
     let large = open(&mut book, &to_each("interest", LTC_ACCOUNT, &accounts, 100));
     let text = book.statement(large, ANN, Answer::Approve);
-    let question = r#"
-BOOK          from 1 accounts to 10, without a transaction on any chain
-Reference:    "interest"
-Ordered on:   2026-11-22
-In all:       0.00001000 LTC (1000 litoshi)
-Accounts:     too many to list here. The entry below has them
+    for account in accounts.iter().chain([&LTC_ACCOUNT]) {
+        assert!(text.contains(&format!("\n  Account:    {account}\n")), "{text}");
+    }
+}
 
-Asked by:"#;
-    assert!(text.contains(question), "{text}");
+/// A security officer adds a daily limit on book transfers.
+fn limit_by(book: &mut Book, per: LimitPer, max: VelocityLimit, scope: Scope) {
+    let limit = rule("books-a-day", BookVelocity(Velocity { window_s: 86_400, per, max }));
+    let limit = PolicyRule { scope, ..limit };
+    book.put(rules::tightened(book, |policy| policy.rules.push(limit))).unwrap();
+}
+
+pub(crate) fn limit(book: &mut Book, per: LimitPer, units: u128) {
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
+    limit_by(book, per, max, Scope::default());
+}
+
+#[test]
+fn a_velocity_limit_covers_book_transfers_until_its_window_has_passed() {
+    let mut book = exchange();
+    limit(&mut book, LimitPer::Client, 1_000);
+    carry_out(&mut book, &sale("a", 600));
+    let refusal = book.put(propose(&book, &sale("b", 401))).unwrap_err();
+    assert_eq!(refusal.rule, Rule::Policy);
+    assert!(refusal.reason.contains("0.00001001 LTC"), "{refusal}");
+    carry_out(&mut book, &sale("b", 400));
+    // Other clients, other assets and withdrawals have limits of their own.
+    carry_out(&mut book, &between("c", BUYER_LTC, LTC_ACCOUNT, 1_000));
+    carry_out(&mut book, &between("d", ETH_ACCOUNT, BUYER_ETH, 5_000));
+    book.approve_transfer(1, LTC_WALLET, 5_000);
+    book.wait(86_400);
+    refused(&mut book, &sale("e", 1), Rule::Policy);
+    book.wait(3_600);
+    carry_out(&mut book, &sale("e", 1_000));
+}
+
+#[test]
+fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
+    for per in [LimitPer::Client, LimitPer::Initiator, LimitPer::All] {
+        let mut book = exchange();
+        limit(&mut book, per, 1_000);
+        let [first, second] = ["a", "b"].map(|reference| open(&mut book, &sale(reference, 600)));
+        book.approve(first, &[ANN, BEN]);
+        book.approve(second, &[ANN]);
+        book.refused(book.answer(second, BEN, Answer::Approve), Rule::Policy);
+    }
+}
+
+#[test]
+fn a_limit_on_book_transfers_applies_to_the_clients_in_its_scope() {
+    let mut book = exchange();
+    let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(10) };
+    limit_by(
+        &mut book,
+        LimitPer::Client,
+        max,
+        Scope { clients: [BUYER].into(), ..Scope::default() },
+    );
+    carry_out(&mut book, &sale("a", 1_000));
+    refused(&mut book, &between("b", BUYER_LTC, LTC_ACCOUNT, 11), Rule::Policy);
+}
+
+#[test]
+fn a_limit_on_the_value_of_book_transfers_needs_a_price() {
+    let mut book = exchange();
+    let max = VelocityLimit::Value { minor_units: Amount::new(1_000) };
+    limit_by(&mut book, LimitPer::All, max, Scope::default());
+    refused(&mut book, &sale("a", 1), Rule::Policy);
+    // A base unit is worth a cent.
+    book.put(rules::quote(&book, 100_000_000)).unwrap();
+    carry_out(&mut book, &sale("a", 999));
+    refused(&mut book, &sale("b", 2), Rule::Policy);
 }
 
 #[test]

@@ -96,6 +96,29 @@ pub(crate) fn lowered() -> Book {
 }
 
 #[test]
+fn a_book_transfer_needs_active_clients_on_both_sides() {
+    use crate::bookings::{self, BUYER, BUYER_LTC, between, sale};
+    let mut book = book_with_client_classes();
+    bookings::allow(&mut book, "treasury");
+    let set_buyer = |book: &mut Book, n, status| {
+        let subject = SetClientStatus { clients: [BUYER].into(), status, record: Digest([7; 32]) };
+        book.put(ask_by_compliance(book, n, subject.into())).unwrap();
+        book.approve(proposal_id(n), &[ANN, BEN]);
+    };
+    let days = |book: &Book, days| active("basic", book.now.plus_seconds(days * DAY_S));
+    let (for_a_day, for_a_week) = (days(&book, 1), days(&book, 7));
+    set_buyer(&mut book, 1, for_a_week);
+    bookings::refused(&mut book, &sale("a", 1_000), Rule::ClientInactive);
+    set(&mut book, 2, for_a_day);
+    bookings::carry_out(&mut book, &sale("a", 1_000));
+    book.wait(DAY_S);
+    bookings::refused(&mut book, &sale("b", 1_000), Rule::ReviewOverdue);
+    let since = book.now;
+    set(&mut book, 3, ClientStatus::Closed { since });
+    bookings::refused(&mut book, &between("b", BUYER_LTC, LTC_ACCOUNT, 1), Rule::ClientInactive);
+}
+
+#[test]
 fn a_client_is_paid_out_only_while_active() {
     let mut book = book_with_client_classes();
     book.refused(book.request(1, LTC_WALLET, 1_000), Rule::ClientInactive);

@@ -184,7 +184,7 @@ pub(crate) fn histories() -> Vec<Vec<Recorded>> {
     ];
     let mut histories: Vec<_> = books.into_iter().map(|book| book.history).collect();
     histories.push(crate::stuck::history());
-    histories.extend([book, failing, resumed].map(|book| book.history));
+    histories.extend([book.history, failing.history, resumed.history]);
     histories
 }
 

@@ -308,7 +308,7 @@ fn a_new_destination_cools_off_once_its_policy_is_in_force() {
     assert_eq!(self::ask(&mut book, 4, 1_000).len(), 3, "the old one never had to wait");
 }
 
-fn quote(book: &Book, minor_units: u128) -> Command {
+pub(crate) fn quote(book: &Book, minor_units: u128) -> Command {
     let minor_units = Amount::new(minor_units);
     let at = book.now;
     let quote = Quote { asset: LTC, currency: label("usd"), minor_units, at };

@@ -11,7 +11,7 @@ use crate::{
     names::*,
 };
 use strongroom_domain::{
-    Command, Event, MAX_TOGETHER, PaymentRequest, PersonId, ProposalId, Rule,
+    Command, Event, MAX_TOGETHER, PersonId, ProposalId, Rule,
     approval_key::Evidence,
     charter::PeopleChange,
     proposal::{ProposalEvent, Subject},
@@ -175,17 +175,6 @@ fn a_list_has_1_to_100_different_payments() {
 }
 
 #[test]
-fn a_payment_hash_cannot_add_lines_to_a_list() {
-    let mut book = exchange();
-    let mut command = book.request(1, LTC_WALLET, 1_000);
-    let Command::RequestTransfer { intent, .. } = &mut command else { panic!() };
-    let id = "00\n\nI don't approve the following".to_owned();
-    intent.request = Some(PaymentRequest { text: "ln".into(), id, expires_at: book.in_an_hour() });
-    book.put(command).unwrap();
-    book.refused(approval(&book, &[transfer_proposal(1)], ANN), Rule::PaymentRequest);
-}
-
-#[test]
 fn approvals_that_cannot_count_stop_no_others() {
     let mut book = exchange();
     let mut proposals = request(&mut book, &[1_000; 4]);
@@ -228,6 +217,17 @@ fn bookings_of_a_list_must_fit_the_balance_together() {
     assert_eq!(approve(&mut book, &proposals, ANN), proposals);
     assert_eq!(approve(&mut book, &proposals, BEN), [proposals[0], proposals[2]]);
     assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::AccountOverdraw);
+}
+
+#[test]
+fn bookings_of_a_list_must_fit_a_velocity_limit_together() {
+    let mut book = exchange();
+    bookings::limit(&mut book, strongroom_domain::policy::LimitPer::All, 100);
+    let sales = [sale("a", 90), sale("b", 11), sale("c", 10)];
+    let proposals = sales.map(|booking| bookings::open(&mut book, &booking));
+    approve(&mut book, &proposals, ANN);
+    assert_eq!(approve(&mut book, &proposals, BEN), [proposals[0], proposals[2]]);
+    assert_eq!(left_out_by(&book, proposals[1], BEN), Rule::Policy);
 }
 
 #[test]

@@ -155,6 +155,10 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     if rule.observers().is_some() {
         return None;
     }
+    // Neither do book transfers.
+    if rule.demand.kind() == Kind::BookVelocity {
+        return rule.demand.inner().never_applies(&scope_assets);
+    }
     let destinations = policy.destinations.iter().filter(|destination| {
         scope.destinations.is_empty() || scope.destinations.contains(&destination.label)
     });

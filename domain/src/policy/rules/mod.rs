@@ -3,6 +3,7 @@
 
 mod allowlist;
 mod approvals;
+mod book_velocity;
 mod cleared;
 mod delay;
 mod fee_cap;
@@ -17,6 +18,7 @@ mod velocity;
 mod wallet_ceiling;
 
 pub(super) use approvals::{asks_more, check_requirements, is_quorum};
+pub(crate) use book_velocity::BookDebit;
 pub use cleared::{ArrivedDeposit, MAX_CLEARANCE_S};
 pub use hours::Day;
 pub use on_compromise::OnCompromise;
@@ -242,6 +244,7 @@ rules! {
         "tiers" = tiers::Tiers, AmountTier;
         "approvals" = approvals::Approvals, Policy;
         "velocity" = velocity::Velocity, Policy;
+        "book-velocity" = book_velocity::BookVelocity, Policy;
         "hours" = hours::Hours, Policy;
         "delay" = delay::Delay, Policy;
         "fee-cap" = fee_cap::FeeCap, FeeCap;

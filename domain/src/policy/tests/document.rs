@@ -41,10 +41,10 @@ fn every_kind_of_rule_has_tests_in_its_file() {
     let decisions = read("src/policy/evaluate/decisions.json");
     for (kind, file) in SOURCES {
         assert!(file.contains("#[test]"), "{kind} has no test");
-        // No payment is judged by `compromise`.
+        // These two judge no withdrawal.
         let is_compared = decisions.contains(&format!("\"kind\": \"{kind}\""))
             || file.contains(".verdict(")
-            || *kind == Kind::Compromise;
+            || [Kind::Compromise, Kind::BookVelocity].contains(kind);
         assert!(is_compared, "no test of {kind} compares a whole verdict with `World::verdict`");
     }
 }

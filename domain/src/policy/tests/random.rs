@@ -103,10 +103,10 @@ fn scope() -> impl Strategy<Value = Scope> {
 /// The scope and the demand of a rule, without what permits and ceilings can't have in their scope.
 pub(in crate::policy) fn body() -> impl Strategy<Value = (Scope, Demand)> {
     (scope(), demand()).prop_map(|(mut scope, demand)| {
-        if matches!(demand.kind(), Kind::Permit | Kind::WalletCeiling) {
+        if matches!(demand.kind(), Kind::Permit | Kind::WalletCeiling | Kind::BookVelocity) {
             scope.over = None;
         }
-        if demand.kind() == Kind::WalletCeiling {
+        if matches!(demand.kind(), Kind::WalletCeiling | Kind::BookVelocity) {
             scope.destinations.clear();
         }
         (scope, demand)

@@ -3,11 +3,11 @@
 
 use super::{prelude::*, transfer::order_lines};
 use crate::{
-    AccountId, Amount, Date, ProposalId, Sums,
+    AccountId, Amount, Date, PersonId, Sums, Timestamp,
     account::{Cause, Claim, Command},
     cancellation,
-    decision::own_node,
-    policy::Label,
+    decision::{clients, own_node},
+    policy::{BookDebit, Label},
 };
 use std::collections::BTreeMap;
 
@@ -49,7 +49,8 @@ fn sums(state: &State, side: &BTreeMap<AccountId, Amount>) -> Result<Sums, Refus
 impl Booking {
     /// The most accounts of a booking. Their events take 0.4 MB of the log.
     pub const MAX_ACCOUNTS: usize = 1_000;
-    /// Statements list the accounts of a booking that has at most so many.
+    /// The most accounts of a booking that lists include: bulk approvals, and the projection of proposals. The
+    /// booking's own approval message always shows every account.
     pub const MAX_LISTED: usize = 10;
 
     /// The number of accounts on both sides.
@@ -60,6 +61,15 @@ impl Booking {
     /// How much of each asset it moves.
     pub(crate) fn moved(&self, state: &State) -> Sums {
         sums(state, &self.from).unwrap_or_default()
+    }
+
+    /// What it takes from each account, for velocity limits.
+    pub(crate) fn debits(&self, state: &State, initiator: PersonId) -> Vec<BookDebit> {
+        let debit = |(&account, &amount)| {
+            let Claim { client, asset, .. } = *state.claim(account).ok()?;
+            Some(BookDebit { client, asset: asset.without_item(), amount, initiator })
+        };
+        self.from.iter().filter_map(debit).collect()
     }
 
     /// Refuses a booking that would create or destroy money.
@@ -98,19 +108,30 @@ fn check_part(claim: &Claim, amount: Amount) -> Result<(), Refusal> {
 }
 
 /// Takes an account's part. Money that is held, frozen, withheld or needed as cover can't be booked, because the account
-/// that gets it could pay it out.
-fn take(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
+/// that gets it could pay it out. For the same reason, its client must be allowed to withdraw.
+fn take(
+    state: &State,
+    account: AccountId,
+    amount: Amount,
+    cause: Cause,
+    now: Timestamp,
+) -> Decided {
     let claim = state.claim(account)?;
     check_part(claim, amount)?;
     state.freezes.check_client(claim.client)?;
+    clients::check_request(state, claim.client, now)?;
     let events = state.ask_account(account, Command::BookFrom { account, cause, amount })?;
     cancellation::check_booking(state, account, amount)?;
     own_node::check_booking(state, account, amount)?;
     Ok(events)
 }
 
+/// Credits an account's part. Its client must be active, so that no funds are parked with one that compliance has not
+/// admitted.
 fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Decided {
-    check_part(state.claim(account)?, amount)?;
+    let claim = state.claim(account)?;
+    check_part(claim, amount)?;
+    clients::check_active(state, claim.client)?;
     state.ask_account(account, Command::BookTo { account, cause, amount })
 }
 
@@ -119,6 +140,7 @@ fn give(state: &State, account: AccountId, amount: Amount, cause: Cause) -> Deci
 pub(crate) struct BookedSums {
     taken: BTreeMap<AccountId, Amount>,
     given: BTreeMap<AccountId, Amount>,
+    debits: Vec<BookDebit>,
 }
 
 impl BookedSums {
@@ -127,14 +149,17 @@ impl BookedSums {
     pub(crate) fn add(
         &mut self,
         state: &State,
-        proposal: ProposalId,
+        approved: &ApprovedProposal<'_>,
         booking: &Booking,
     ) -> Result<(), Refusal> {
+        let ApprovedProposal { id: proposal, maker, now, .. } = *approved;
+        let debits = [self.debits.as_slice(), &booking.debits(state, maker)].concat();
+        state.policy()?.check_book_velocity(state, &debits, now)?;
         let cause = Cause::Booking { proposal, reference: booking.reference.clone() };
         let taken = with_earlier(&self.taken, &booking.from)?;
         let given = with_earlier(&self.given, &booking.to)?;
         for (&account, &sum) in &taken {
-            take(state, account, sum, cause.clone())?;
+            take(state, account, sum, cause.clone(), now)?;
         }
         for (&account, &sum) in &given {
             // A credit covers a shortfall first, so two credits would both cover the same one.
@@ -145,6 +170,7 @@ impl BookedSums {
         }
         self.taken.extend(taken);
         self.given.extend(given);
+        self.debits = debits;
         Ok(())
     }
 }
@@ -180,9 +206,11 @@ impl Question for Booking {
         // An officer may have ended all bookings since this one was proposed.
         booking_quorums(state)?;
         self.check_sides(state)?;
+        let debits = self.debits(state, approved.maker);
+        state.policy()?.check_book_velocity(state, &debits, approved.now)?;
         let cause = Cause::Booking { proposal: approved.id, reference: self.reference.clone() };
         let taken = self.from.iter().map(|(&account, &amount)| {
-            take(state, account, amount, cause.clone()).map_err(about(account))
+            take(state, account, amount, cause.clone(), approved.now).map_err(about(account))
         });
         let given = self.to.iter().map(|(&account, &amount)| {
             give(state, account, amount, cause.clone()).map_err(about(account))
@@ -202,14 +230,10 @@ impl Question for Booking {
         };
         let sides = phrase!("from {} accounts to {}", self.from.len(), self.to.len());
         let totals = self.moved(state).into_iter().map(|(asset, sum)| with_asset(sum, asset));
-        let message = Message::default()
+        Message::default()
             .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
             .and(order_lines(&self.reference, self.ordered))
-            .fields("In all:", totals);
-        if self.accounts() > Self::MAX_LISTED {
-            return message.field("Accounts:", "too many to list here. The entry below has them");
-        }
-        message
+            .fields("In all:", totals)
             .and(self.from.iter().map(|debit| leg("From:", debit)).collect())
             .and(self.to.iter().map(|credit| leg("To:", credit)).collect())
     }

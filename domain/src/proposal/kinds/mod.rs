@@ -43,7 +43,7 @@ pub use unfreeze::Unfreeze;
 pub use withhold::Withhold;
 
 use crate::{
-    PersonId, ProposalId, Refusal, State,
+    PersonId, ProposalId, Refusal, State, Timestamp,
     charter::{CharterInForce, PeopleChange, Role, SignerChange},
     counterparties::Counterparty,
     decision::{Decided, Events},
@@ -161,6 +161,8 @@ pub(crate) struct ApprovedProposal<'a> {
     pub(crate) maker: PersonId,
     /// Those that were asked.
     pub(crate) quorums: &'a Quorums,
+    /// The date of the entry that is being decided.
+    pub(crate) now: Timestamp,
 }
 
 /// What all kinds of proposals have in common.

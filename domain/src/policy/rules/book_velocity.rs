@@ -1,0 +1,227 @@
+//! Limits how much book transfers debit within a rolling window. They are counted apart from withdrawals, because a
+//! day's trades are far larger than a day's withdrawals.
+
+use super::{LimitPer, Velocity, prelude::*, velocity::VelocityText};
+use crate::{
+    ClientId, PersonId, Rule, State, Timestamp, TransferId, policy::evaluate::fits_some,
+    usage::CountedFor,
+};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// A velocity limit on the debits of book transfers: an amount or a value, per client, per initiator or in total.
+///
+/// A book transfer counts from its last approval on, and only while the policy has a rule of this kind.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct BookVelocity(pub Velocity);
+
+/// What a book transfer takes from one account.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct BookDebit {
+    pub(crate) client: ClientId,
+    /// For an item, its collection.
+    pub(crate) asset: Asset,
+    /// In base units.
+    pub(crate) amount: Amount,
+    pub(crate) initiator: PersonId,
+}
+
+impl BookDebit {
+    /// The groups towards whose limits it counts.
+    pub(crate) const fn groups(&self) -> [CountedFor; 3] {
+        [CountedFor::Client(self.client), CountedFor::Initiator(self.initiator), CountedFor::All]
+    }
+}
+
+impl RuleKind for BookVelocity {
+    /// Never applies to a withdrawal. [`Policy::check_book_velocity`] enforces it.
+    fn evaluate(&self, _: &Evaluation<'_>, _: &Scope) -> Option<RuleAnswer> {
+        None
+    }
+
+    fn text(&self, tokens: &Tokens) -> Phrase {
+        phrase!("book transfers debit {}", self.0.text(tokens))
+    }
+
+    fn check(&self, policy: &Policy, scope: &Scope) -> Result<(), Refusal> {
+        let Velocity { per, max, .. } = self.0;
+        if matches!(per, LimitPer::Wallet | LimitPer::Destination) {
+            return check::invalid(
+                "book transfers have no wallet or destination: limit them per client, initiator or all",
+            );
+        }
+        if matches!(max, VelocityLimit::Count { .. }) {
+            return check::invalid(
+                "one book transfer can move any sum: limit an amount or a value",
+            );
+        }
+        let Scope { assets, clients, classes, initiators, .. } = scope.clone();
+        if *scope != (Scope { assets, clients, classes, initiators, ..Scope::default() }) {
+            return check::invalid(
+                "its scope can have only assets, clients, classes and initiators",
+            );
+        }
+        self.0.check(policy, scope)
+    }
+
+    fn only_asset(&self) -> Option<Asset> {
+        self.0.only_asset()
+    }
+}
+
+impl RuleParameters for BookVelocity {
+    type InFile = VelocityText;
+
+    fn read(text: VelocityText, policy: &Policy) -> Result<Self, QuantityError> {
+        Velocity::read(text, policy).map(Self)
+    }
+
+    fn write(&self, policy: &Policy) -> VelocityText {
+        self.0.write(policy)
+    }
+
+    fn tightens(&self, old: Option<&Self>) -> bool {
+        self.0.tightens(old.map(|old| &old.0))
+    }
+}
+
+impl Policy {
+    /// Whether any rule limits book transfers.
+    pub(crate) fn limits_book_transfers(&self) -> bool {
+        self.rules.iter().any(|rule| matches!(rule.demand, Demand::BookVelocity(_)))
+    }
+
+    /// Refuses with [`Rule::Policy`] if `debits` would exceed a limit at `now`, or if a limit by value lacks a price.
+    ///
+    /// As for withdrawals, a rule's assets select what is added up, and its whole scope selects what is limited.
+    pub(crate) fn check_book_velocity(
+        &self,
+        state: &State,
+        debits: &[BookDebit],
+        now: Timestamp,
+    ) -> Result<(), Refusal> {
+        for PolicyRule { id, scope, demand } in &self.rules {
+            let Demand::BookVelocity(BookVelocity(limit)) = demand else { continue };
+            let is_counted = |asset: Asset| {
+                fits(&scope.assets, &asset) && limit.only_asset().is_none_or(|only| only == asset)
+            };
+            // For each group: whether the rule applies to one of its debits, and all of them.
+            let mut groups = BTreeMap::<_, (bool, Vec<_>)>::new();
+            for debit in debits.iter().filter(|debit| is_counted(debit.asset)) {
+                let applies = fits(&scope.clients, &debit.client)
+                    && fits_some(&scope.classes, self.class(&state.clients, debit.client))
+                    && fits(&scope.initiators, &debit.initiator);
+                for group in debit.groups().into_iter().filter(|group| group.per() == limit.per) {
+                    let (is_limited, amounts) = groups.entry(group).or_default();
+                    *is_limited |= applies;
+                    amounts.push((debit.asset, debit.amount));
+                }
+            }
+            for (group, (_, amounts)) in
+                groups.into_iter().filter(|(_, (is_limited, _))| *is_limited)
+            {
+                // No transfer has this id, so everything is counted.
+                let earlier =
+                    state.book_usage.within(&group, now, limit.window_s, TransferId(Uuid::nil()));
+                let earlier = earlier.map(|(asset, tally)| (asset, tally.amount));
+                let all = earlier
+                    .filter(|(asset, sum)| is_counted(*asset) && !sum.is_zero())
+                    .chain(amounts);
+                if let Err(reason) = self.check_sum(state, limit, all, now) {
+                    let whose = whose(&group);
+                    return Rule::Policy.refuse(format!("{id} (book-velocity){whose}: {reason}"));
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Compares the sum of `debits` with a limit. Values are at the current price. The error says why it isn't met.
+    fn check_sum(
+        &self,
+        state: &State,
+        limit: &Velocity,
+        debits: impl Iterator<Item = (Asset, Amount)>,
+        now: Timestamp,
+    ) -> Result<(), String> {
+        let (max, asset) = match limit.max {
+            VelocityLimit::Amount { asset, units } => (units, Some(asset)),
+            VelocityLimit::Value { minor_units } => (minor_units, None),
+            // `check` refuses such a rule.
+            VelocityLimit::Count { .. } => (Amount::ZERO, None),
+        };
+        let mut sum = Amount::ZERO;
+        for (debited, amount) in debits {
+            let counted = if asset.is_some() {
+                amount
+            } else {
+                let (price, _) = self.price(debited, &state.prices, now)?;
+                self.value(debited, amount, price).unwrap_or(Amount::MAX)
+            };
+            sum = sum.saturating_add(counted);
+        }
+        if sum <= max {
+            return Ok(());
+        }
+        let [sum, max] = [sum, max].map(|amount| match asset {
+            Some(asset) => self.tokens.brief(amount, asset),
+            None => VelocityLimit::Value { minor_units: amount }.write(self),
+        });
+        let window = duration(limit.window_s);
+        Err(format!("book transfers would debit {sum} within {window}, and the limit is {max}"))
+    }
+}
+
+fn whose(group: &CountedFor) -> String {
+    match group {
+        CountedFor::Client(client) => format!(", for client {client}"),
+        CountedFor::Initiator(initiator) => format!(", for initiator {initiator}"),
+        CountedFor::Wallet(_) | CountedFor::Destination(..) | CountedFor::All => String::new(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::policy::tests::world::*;
+
+    fn limit(per: LimitPer, units: u128) -> BookVelocity {
+        let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(units) };
+        BookVelocity(Velocity { window_s: DAY, per, max })
+    }
+
+    #[test]
+    fn it_neither_limits_withdrawals_nor_counts_as_their_limit() {
+        let limited = policy([rule("x-books", limit(LimitPer::All, 0))]);
+        World::new().passes(&limited);
+        assert!(!limited.limits(&Scope::default(), Some(LTC)));
+    }
+
+    #[test]
+    fn it_refuses_what_book_transfers_do_not_have() {
+        let is_valid = |limit: BookVelocity, scope: &Scope| limit.check(&policy([]), scope).is_ok();
+        let everything = Scope::default();
+        assert!(is_valid(
+            limit(LimitPer::Client, 1),
+            &Scope { assets: [LTC].into(), ..Scope::default() }
+        ));
+        assert!(!is_valid(limit(LimitPer::Wallet, 1), &everything));
+        let max = VelocityLimit::Count { transfers: 1 };
+        assert!(!is_valid(
+            BookVelocity(Velocity { max, ..limit(LimitPer::All, 1).0 }),
+            &everything
+        ));
+        let to_exchange = Scope { destinations: [label("exchange")].into(), ..Scope::default() };
+        assert!(!is_valid(limit(LimitPer::All, 1), &to_exchange));
+    }
+
+    #[test]
+    fn a_security_officer_can_add_and_lower_it() {
+        let at_most = |units| policy([rule("x-books", limit(LimitPer::All, units))]);
+        assert_eq!(at_most(5).tightens(&policy([])), Ok(()));
+        assert_eq!(at_most(4).tightens(&at_most(5)), Ok(()));
+        assert!(at_most(6).tightens(&at_most(5)).is_err());
+        assert!(policy([]).tightens(&at_most(5)).is_err());
+    }
+}

@@ -34,7 +34,7 @@ use crate::{
         TransferEvent, TransferRequest,
     },
     usage::{self, Usage},
-    wallet::{Holding, Tier, Wallet},
+    wallet::{Holding, Tier, Wallet, WalletEvent},
 };
 use serde::{Deserialize, Deserializer, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -163,8 +163,30 @@ impl State {
             }
             after_each(self, recorded_event);
         }
+        self.record_change(recorded);
         self.forget();
         Ok(())
+    }
+
+    /// Stores with a transfer which UTXOs its confirmation added to the paying wallet, so that a reorg removes
+    /// exactly those.
+    fn record_change(&mut self, recorded: &Recorded) {
+        // A batch is confirmed before its members, which have no change.
+        let confirmed = recorded.events.iter().find_map(|(stream, event)| match (stream, event) {
+            (Stream::Transfer(id), Event::Transfer(TransferEvent::Confirmed(_))) => Some(id),
+            (_, _) => None,
+        });
+        let Some(Transfer::Confirmed(payment)) =
+            confirmed.and_then(|id| self.transfers.get_mut(id))
+        else {
+            return;
+        };
+        let payer = Stream::Wallet(payment.attempts.request.intent.wallet);
+        for (_, event) in recorded.events.iter().filter(|(stream, _)| *stream == payer) {
+            if let Event::Wallet(WalletEvent::UtxoAdded(added)) = event {
+                payment.change.push(added.utxo.outpoint.clone());
+            }
+        }
     }
 
     /// Forgets some of the items that were closed more than a week ago.
@@ -222,9 +244,12 @@ impl State {
         self.deposits.get(&id).is_some_and(|deposit| !matches!(deposit, Deposit::Reorganised(_)))
     }
 
-    /// Returns `true` if the deposit is unknown, but may have been credited and forgotten, or be a forgotten internal move.
+    /// Returns `true` if the deposit is in no block, but may have been credited and forgotten, or be a forgotten internal move.
+    ///
+    /// This includes a reverted deposit. Otherwise a compromised server could report a pruned one in an invented recent
+    /// block, revert it, and report it again in its real block, which observers would confirm.
     pub fn may_have_forgotten(&self, id: DepositId, network: Network, height: u64) -> bool {
-        !self.deposits.contains_key(&id) && self.closed.may_include_deposit(network, height)
+        !self.has_deposit_in_block(id) && self.closed.may_include_deposit(network, height)
     }
 
     /// Applies an event of an entry with this date.

@@ -278,14 +278,7 @@ impl Claim {
                 format!("the hold is {hold} already: it can only be raised, not set to {amount}");
             return Rule::HoldState.refuse(reason);
         };
-        if more > self.available() {
-            let reason = format!(
-                "the hold would grow by {more}, but only {} of {} is available",
-                self.available(),
-                self.asset
-            );
-            return Rule::AccountOverdraw.refuse(reason);
-        }
+        self.check_available(more, &format!("the hold would grow by {more}"))?;
         Ok(vec![HoldRaised { transfer, amount }.into()])
     }
 

@@ -200,6 +200,14 @@ fn a_shortfall_stops_holds_until_a_deposit_covers_it() {
 }
 
 #[test]
+fn an_overdraft_also_stops_a_hold_from_growing() {
+    let short = posted(&[(SHORTFALL, CUSTODY, 60, Purpose::Reversal)]);
+    given::<Account>([opened(), deposited(100), held(1, 10), short])
+        .when(Command::RaiseHold { transfer: transfer(1), amount: Amount::new(11) })
+        .then_refused(Rule::AccountShortfall);
+}
+
+#[test]
 fn an_overflow_is_refused() {
     let full = [opened(), deposited(u128::MAX)];
     given::<Account>(full).when(credit(1)).then_refused(Rule::AmountInvalid);

@@ -217,10 +217,28 @@ pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
         );
         return Rule::DepositState.refuse(reason);
     }
-    if !state.deposits.contains_key(&id) {
+    // A reverted deposit can return with any amount and account, so it is checked like a new one.
+    if !state.has_deposit_in_block(id) {
         own_node::check_arrival(state, &seen)?;
+        check_same_utxo(state, id, &seen)?;
     }
     record(state, id, seen)
+}
+
+/// Refuses a reverted deposit that returns with other contents although a transfer has reserved or spent its UTXO.
+/// The wallet keeps the original UTXO in that case, so the client would be credited with funds that no wallet gets.
+fn check_same_utxo(state: &State, id: DepositId, seen: &DepositSeen) -> Result<(), Refusal> {
+    let Deposit::Reorganised(before) = state.deposit(id) else { return Ok(()) };
+    let coins = state.holding(before.wallet)?.funds.coins();
+    let (Ok(coins), Ok(utxo)) = (coins, outpoint(before)) else { return Ok(()) };
+    let is_same = (before.wallet, &before.address, before.amount)
+        == (seen.wallet, &seen.address, seen.amount);
+    if is_same || !coins.gone.contains(&utxo) {
+        return Ok(());
+    }
+    Rule::DepositState.refuse(format!(
+        "a transfer uses the UTXO {utxo}, so its address and amount can't change: check the chain node"
+    ))
 }
 
 /// Records a deposit, and opens the client's account in its token if there is none. Only the server saw the
@@ -404,6 +422,7 @@ pub(super) fn reorganise(state: &State, id: DepositId) -> Decided {
         return Ok(events);
     }
     let DepositSeen { account, wallet, asset, amount, .. } = *seen;
+    own_node::check_reversal(state, seen)?;
     let holding = state.holding(wallet)?;
     let funds = if !holding.network.funds().has_utxos() {
         let path = balance_of(holding, &seen.address)?;

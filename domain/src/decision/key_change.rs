@@ -95,6 +95,15 @@ fn check_tier(state: &State, change: &KeyChange) -> Result<(), Refusal> {
     tiers::check(state, active, tier, signers)
 }
 
+/// Checks a change before each try, because signers, admitted builds and the policy can change after its approval.
+fn check_change(state: &State, change: &KeyChange) -> Result<(), Refusal> {
+    let active = state.key(change.key).existing()?;
+    check_holders(state, change)?;
+    signers::check_programs(state, change.holders_after(active)?.values())?;
+    check_policy(state, change)?;
+    check_tier(state, change)
+}
+
 pub(super) fn request(
     state: &State,
     new_proposal: NewProposal,
@@ -103,11 +112,7 @@ pub(super) fn request(
 ) -> Decided {
     let NewProposal { id, maker, .. } = new_proposal;
     let key_id = change.key;
-    let active = state.key(key_id).existing()?;
-    check_holders(state, &change)?;
-    signers::check_programs(state, change.holders_after(active)?.values())?;
-    check_policy(state, &change)?;
-    check_tier(state, &change)?;
+    check_change(state, &change)?;
     let subject = Subject::from(change.clone());
     let requested = ChangeCommand::Request { change, proposal: id, maker };
     let requested = state.ask_key(key_id, Command::Change(requested))?;
@@ -118,7 +123,7 @@ pub(super) fn request(
 pub(super) fn retry(state: &State, id: KeyId, helpers: Vec<SignerId>, reason: String) -> Decided {
     let active = state.key(id).existing()?;
     if let Some(change) = &active.change {
-        check_holders(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;
+        check_change(state, &KeyChange { helpers: helpers.clone(), ..change.request.clone() })?;
     }
     state.ask_key(id, Command::Change(ChangeCommand::Retry { helpers, reason }))
 }

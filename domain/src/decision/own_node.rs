@@ -8,7 +8,7 @@ use crate::{
     WalletId,
     deposit::DepositSeen,
     policy::{OwnNode, Upkeep},
-    transfer::{MoveRequested, Transfer},
+    transfer::{ConfirmedPayment, MoveRequested, Transfer},
     wallet::{Holding, OutPoint},
 };
 
@@ -96,25 +96,58 @@ pub(super) fn check_owner(
 
 /// Refuses a deposit above the ceiling, because a compromised gate could report it. A quorum can raise the ceiling.
 pub(super) fn check_arrival(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
-    let network = state.holding(seen.wallet)?.network;
+    check_inflow(state, seen.wallet, seen.account, seen.amount)
+}
+
+/// Checks a reverted withdrawal like a deposit, because it returns funds to the node and to the account. Otherwise a
+/// compromised server could make room with false confirmations, fill it with invented deposits, and revert the former.
+pub(super) fn check_undo(state: &State, payment: &ConfirmedPayment) -> Result<(), Refusal> {
+    let request = &payment.attempts.request;
+    // The funds in a channel never left the node's balance.
+    if request.internal.is_some() {
+        return Ok(());
+    }
+    let returned = payment.confirmed.paid.saturating_add(payment.confirmed.fee);
+    check_inflow(state, request.intent.wallet, request.intent.account, returned)
+}
+
+/// Refuses to revert a credited deposit that its account has spent. The reversal would make room below the max balance
+/// while the funds stay withdrawn, so a compromised server could invent the same amount again and again.
+pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Refusal> {
+    let DepositSeen { wallet, account, amount, .. } = *seen;
+    if !state.holding(wallet)?.network.has_own_node() || amount <= state.claim(account)?.available()
+    {
+        return Ok(());
+    }
+    Rule::OwnNode.refuse(format!(
+        "account {account} has spent this Lightning deposit, so it can't be reverted: fund the account first"
+    ))
+}
+
+/// Refuses to add more to a node's balance than it has room for. Wallets on other networks pass.
+fn check_inflow(
+    state: &State,
+    wallet: WalletId,
+    account: AccountId,
+    amount: Amount,
+) -> Result<(), Refusal> {
+    let network = state.holding(wallet)?.network;
     if !network.has_own_node() {
         return Ok(());
     }
     let (upkeep, _) = node_rules(state, network)?;
-    let is_own = upkeep.account == seen.account;
     // The institution's own deposits need no cover, so only the ceiling limits them.
-    let room = if is_own {
-        room_up_to(state, seen.wallet, UNLIMITED)
+    let room = if upkeep.account == account {
+        room_up_to(state, wallet, UNLIMITED)
     } else {
-        node_room(state, seen.wallet)
+        node_room(state, wallet)
     }?;
-    if seen.amount <= room {
+    if amount <= room {
         return Ok(());
     }
     Rule::OwnNode.refuse(format!(
-        "the node may get {room} more, not {}: if the node itself shows this payment, ask a quorum to raise \
-         the ceiling",
-        seen.amount
+        "the node may get {room} more, not {amount}: if the node itself shows this payment, ask a quorum to raise \
+         the ceiling"
     ))
 }
 

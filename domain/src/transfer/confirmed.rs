@@ -4,7 +4,7 @@
 use super::{Attempts, Confirmed, Reorganised, Transfer};
 use crate::{
     AccountId, Amount,
-    wallet::{Coin, Spent},
+    wallet::{OutPoint, Spent},
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -18,11 +18,13 @@ pub struct ConfirmedPayment {
     pub spent: Option<Spent>,
     /// What each account had reserved for it.
     pub holds: BTreeMap<AccountId, Amount>,
+    /// The UTXOs that the confirmation added to the paying wallet.
+    pub change: Vec<OutPoint>,
 }
 
 impl ConfirmedPayment {
     pub(super) const fn new(attempts: Attempts, confirmed: Confirmed) -> Self {
-        Self { attempts, confirmed, spent: None, holds: BTreeMap::new() }
+        Self { attempts, confirmed, spent: None, holds: BTreeMap::new(), change: Vec::new() }
     }
 
     pub(super) fn reorganise(&self) -> Reorganised {
@@ -46,17 +48,6 @@ impl Transfer {
     ) {
         if let Self::Confirmed(payment) = self {
             (payment.spent, payment.holds) = (spent, holds);
-        }
-    }
-
-    /// The UTXOs that a confirmed payment has spent, until it is settled.
-    pub(crate) fn spent_coins(&self) -> &[Coin] {
-        if let Self::Confirmed(payment) = self
-            && let Some(Spent::Utxos(coins)) = &payment.spent
-        {
-            coins
-        } else {
-            &[]
         }
     }
 }

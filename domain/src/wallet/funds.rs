@@ -254,6 +254,23 @@ impl Funds {
         }
     }
 
+    /// Reserves again what a reverted transaction had spent. Like a first reservation, it must not share a UTXO with
+    /// the free ones or with another transfer.
+    pub(super) fn restore(
+        &self,
+        restored: ReservationRestored,
+    ) -> Result<Vec<WalletEvent>, Refusal> {
+        if let (Self::Coins(coins), Spent::Utxos(spent)) = (self, &restored.spent)
+            && let Some(coin) = spent.iter().find(|coin| coins.lists(&coin.outpoint))
+        {
+            return Rule::WalletReserved.refuse(format!(
+                "the UTXO {} was added to the wallet again after this transfer spent it: revert that deposit first",
+                coin.outpoint
+            ));
+        }
+        Ok(vec![restored.into()])
+    }
+
     /// Gives up what others have spent although it was reserved: the account nonce, or these UTXOs.
     /// The transfer's other UTXOs are free again.
     pub(super) fn lose(
@@ -299,9 +316,14 @@ impl Coins {
         })
     }
 
+    /// Whether the UTXO is free or reserved, even if a reorg has removed it.
+    fn lists(&self, outpoint: &OutPoint) -> bool {
+        self.free.contains_key(outpoint)
+            || self.reserved.values().any(|coins| coins.contains_key(outpoint))
+    }
+
     fn contains(&self, outpoint: &OutPoint) -> bool {
-        let reserved = || self.reserved.values().any(|coins| coins.contains_key(outpoint));
-        !self.gone.contains(outpoint) && (self.free.contains_key(outpoint) || reserved())
+        !self.gone.contains(outpoint) && self.lists(outpoint)
     }
 
     pub(super) fn add(&self, coin: Coin) -> Result<Vec<WalletEvent>, Refusal> {

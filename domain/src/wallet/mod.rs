@@ -265,10 +265,7 @@ impl Aggregate for Wallet {
             Command::Spend { transfer, spent } => self.holding()?.funds.spend(transfer, spent),
             Command::SkipNonces(skipped) => Ok(self.holding()?.funds.balance()?.skip(skipped)),
             Command::Lose { transfer, coins } => self.holding()?.funds.lose(transfer, &coins),
-            Command::Restore(restored) => {
-                self.holding()?;
-                Ok(vec![restored.into()])
-            }
+            Command::Restore(restored) => self.holding()?.funds.restore(restored),
         }
     }
 

@@ -314,15 +314,23 @@ fn the_policy_can_demand_a_rotation_if_a_holder_is_quarantined() {
         let mut book = Book::empty();
         let founders = [ANN, BEN, CAT, DAN];
         book.put(Command::Found(founded(charter, &founders))).unwrap();
-        let mut book = book.create_wallets();
+        let book = book.create_wallets();
         // Without a quarantine, shares change hands as usual.
         book.clone().put(ask(&book, 1, drop_one(3, [1, 2]))).unwrap();
-        book.put(quarantine(3)).unwrap();
-        let change = ask(&book, 1, drop_one(3, [1, 2]));
-        if refused {
-            book.refused(change, Rule::Policy);
-        } else {
-            book.put(change).unwrap();
+        // A retry is checked like a request, even if the quorum approved before the quarantine.
+        let mut approved = book.clone();
+        approved.put(ask(&book, 1, drop_one(3, [1, 2]))).unwrap();
+        approved.approve(proposal_id(1), &[ANN, BEN]);
+        let helpers = vec![signer(1), signer(2)];
+        let retry = Command::RetryKeyChange { key: FROST_KEY, helpers, reason: "lost".to_owned() };
+        let request = ask(&book, 1, drop_one(3, [1, 2]));
+        for (mut book, command) in [(book, request), (approved, retry)] {
+            book.put(quarantine(3)).unwrap();
+            if refused {
+                book.refused(command, Rule::Policy);
+            } else {
+                book.put(command).unwrap();
+            }
         }
     }
 }

@@ -159,3 +159,17 @@ fn a_forgotten_deposit_is_not_credited_again() {
     book.refused(late, Rule::DepositState);
     book.put(see(4)).unwrap();
 }
+
+/// Observers would confirm the last report, because the deposit really is in that block.
+#[test]
+fn a_pruned_deposit_is_not_credited_again_through_a_reorg() {
+    let mut book = Book::funded();
+    deposit(&mut book, 1_000);
+    forget(&mut book);
+    deposit(&mut book, 2_000);
+    let (deposit, real) = seen(ETH_WALLET, 3, 600_000);
+    let recent = DepositSeen { block: BlockRef { height: 2_001, hash: txid(1) }, ..real.clone() };
+    book.put(Command::SeeDeposit { deposit, seen: recent }).unwrap();
+    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    book.refused(Command::SeeDeposit { deposit, seen: real }, Rule::DepositState);
+}

@@ -14,7 +14,10 @@ use crate::{
     names::*,
     observers::with_observers,
     policy::enact,
+    properties::check_money,
 };
+use proptest::prelude::{Just, Strategy, any, prop_oneof};
+use std::sync::OnceLock;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, ClientId, Command, DepositId, DifferenceId,
     Intent, KeyId, Network, PaymentRequest, ProposalId, Refusal, Rule, Spends, WalletId,
@@ -268,6 +271,66 @@ fn node_has(book: &Book) -> u128 {
     book.state.wallets[&NODE].holding().unwrap().funds.total(BTC).units()
 }
 
+/// By default a Lightning deposit is finalized when it is credited. This policy lets the server revert it later.
+fn with_revertible_deposits(mut book: Book) -> Book {
+    enact(&mut book, ProposalId(Uuid::from_u128(0x9c)), |policy| {
+        policy.settled_after.insert(LIGHTNING, 100);
+    });
+    book
+}
+
+/// A report of a compromised server about the node, for the property tests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Step {
+    /// Deposit `n` of this amount is seen, and credited if the flag is set.
+    Arrive(u8, u128, bool),
+    RevertDeposit(u8),
+    /// The client requests a withdrawal on Bitcoin.
+    Withdraw(u8, u128),
+    /// The invoice that [`paid`] has confirmed is reverted.
+    RevertWithdrawal,
+    ConfirmWithdrawal,
+}
+
+pub(crate) fn step() -> impl Strategy<Value = Step> {
+    let n = || 4_u8..7;
+    prop_oneof![
+        4 => (n(), 1_u128..200_000, any::<bool>())
+            .prop_map(|(n, amount, is_credited)| Step::Arrive(n, amount, is_credited)),
+        3 => n().prop_map(Step::RevertDeposit),
+        2 => (n(), 100_000_u128..350_000).prop_map(|(n, amount)| Step::Withdraw(n, amount)),
+        1 => Just(Step::RevertWithdrawal),
+        1 => Just(Step::ConfirmWithdrawal),
+    ]
+}
+
+/// Checks after each step that the node's balance, plus what reverted deposits left unpaid, is within the max balance.
+pub(crate) fn run(steps: Vec<Step>) {
+    static BOOK: OnceLock<Book> = OnceLock::new();
+    let mut book = BOOK.get_or_init(|| with_revertible_deposits(paid())).clone();
+    for step in steps {
+        // Many steps are refused.
+        let _ = match step {
+            Step::Arrive(n, amount, true) => receive(&mut book, n, PAYER_IN_NODE, amount),
+            Step::Arrive(n, amount, false) => arrive(&mut book, n, PAYER_IN_NODE, amount).map(drop),
+            Step::RevertDeposit(n) => {
+                let deposit = DepositId::of(LIGHTNING, &txid(n));
+                book.put(Command::ReorganiseDeposit { deposit }).map(drop)
+            }
+            Step::Withdraw(n, amount) => {
+                book.put(ask(&book, n, pays(n, PAYER, VAULT, EXCHANGE, amount))).map(drop)
+            }
+            Step::RevertWithdrawal => {
+                book.put(Command::ReorganiseTransfer { transfer: transfer(3) }).map(drop)
+            }
+            Step::ConfirmWithdrawal => book.put(confirm(3, 1, 50_000, None)).map(drop),
+        };
+        check_money(&book);
+        let overdraft = book.state.claimed[&BTC].shortfall.units();
+        assert!(node_has(&book) + overdraft <= CEILING, "after {step:?}");
+    }
+}
+
 #[test]
 fn a_refill_is_our_own_money_and_stays_within_the_ceiling() {
     let mut book = book_with_empty_node();
@@ -407,6 +470,41 @@ fn a_stolen_gate_can_invent_deposits_only_up_to_the_ceiling() {
     assert_eq!((total(&book, HOUSE), node_has(&book)), (1_099_601, CEILING + 100_001));
     let again = receive(&mut book, 4, PAYER_IN_NODE, 100_001).unwrap_err();
     assert_eq!(again.rule, Rule::DifferenceState, "it was credited: {again}");
+}
+
+/// A compromised server reports 1 satoshi, reverts it, and reports the same deposit again as 1,000 BTC.
+#[test]
+fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
+    let mut book = refilled();
+    let deposit = arrive(&mut book, 4, PAYER_IN_NODE, 1).unwrap();
+    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    for amount in [100_000_000_000, 100_001] {
+        let refusal = arrive(&mut book, 4, PAYER_IN_NODE, amount).unwrap_err();
+        assert_eq!(refusal.rule, Rule::OwnNode, "{refusal}");
+    }
+    receive(&mut book, 4, PAYER_IN_NODE, 100_000).unwrap();
+    assert_eq!((total(&book, PAYER), node_has(&book)), (400_000, CEILING));
+}
+
+/// Otherwise a compromised server could invent a deposit, withdraw it on Bitcoin, revert it, and start over.
+#[test]
+fn a_spent_deposit_cannot_be_reverted_to_make_room() {
+    let mut book = with_revertible_deposits(refilled());
+    let deposit = arrive(&mut book, 4, PAYER_IN_NODE, 100_000).unwrap();
+    book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+    book.clone().put(Command::ReorganiseDeposit { deposit }).unwrap();
+    book.put(ask(&book, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();
+    book.refused(Command::ReorganiseDeposit { deposit }, Rule::OwnNode);
+}
+
+#[test]
+fn a_reverted_withdrawal_stays_within_the_max_balance() {
+    let mut book = paid();
+    let undo = Command::ReorganiseTransfer { transfer: transfer(3) };
+    book.clone().put(undo.clone()).unwrap();
+    let room = CEILING - node_has(&book);
+    receive(&mut book, 4, PAYER_IN_NODE, room).unwrap();
+    book.refused(undo, Rule::OwnNode);
 }
 
 #[test]

@@ -49,6 +49,7 @@ mod payment;
 mod policy;
 mod programs;
 mod properties;
+mod reorgs;
 #[path = "../../../tests/src/repetitions.rs"]
 mod repetitions;
 mod reserves;

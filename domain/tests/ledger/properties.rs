@@ -1,18 +1,25 @@
 //! Properties that hold for any commands in any order. After every accepted command, [`Book`]
 //! itself checks that the audit agrees, that debits equal credits, that no account is overdrawn,
 //! that the totals for proofs of reserves are the sums of all claims, that nobody counts twice, and
-//! that no UTXO or account nonce is set aside twice.
+//! that no UTXO or account nonce is set aside twice. [`check_money`] adds the invariants that need
+//! realistic amounts.
 
-use crate::{book::*, commands::*, fixed, names::*, repetitions::part_or_all};
+use crate::{book::*, commands::*, fixed, lightning, names::*, repetitions::part_or_all};
 use proptest::prelude::*;
-use std::{collections::BTreeSet, sync::OnceLock};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::OnceLock,
+};
 use strongroom_domain::{
-    Amount, Command, Event, PersonId, ProposalId, Recorded, Rule, State, Stream, WalletId, judge,
+    Amount, Command, Event, PersonId, ProposalId, Recorded, Rule, State, Stream, WalletId,
+    account::LedgerAccount,
+    judge,
     policy::{Delay, Demand, Policy},
     proposal::{ProposalEvent, Subject},
     reserves::{Claims, Opened, ReservesEvent},
     statement::Answer,
-    transfer::{AttemptRefused, Requested, Transfer, TransferEvent},
+    transfer::{AttemptFound, AttemptRefused, Requested, Transfer, TransferEvent},
+    wallet::{Funds, WalletEvent},
 };
 use uuid::Uuid;
 
@@ -28,6 +35,12 @@ enum Step {
     Arrive(bool, u8, u128),
     Credit(bool, u8),
     Reorganise(bool, u8),
+    /// A deposit is reverted, seen again with this amount, and credited.
+    SeeAgain(bool, u8, u128),
+    /// All steps of a transfer up to its confirmation, with a request for this amount if it is new.
+    Pay(u8, bool, u128),
+    /// The chain has an attempt under another txid.
+    Find(u8, u32),
     Ask(u8, bool, u128, PersonId),
     Answer(u8, PersonId, bool),
     /// An approval of the first person, signed with the second one's key.
@@ -66,6 +79,11 @@ fn step() -> impl Strategy<Value = Step> {
         3 => (any::<bool>(), n(), 1_u128..2_000_000).prop_map(|(w, n, a)| Step::Arrive(w, n, a)),
         3 => (any::<bool>(), n()).prop_map(|(wallet, n)| Step::Credit(wallet, n)),
         2 => (any::<bool>(), n()).prop_map(|(wallet, n)| Step::Reorganise(wallet, n)),
+        3 => (any::<bool>(), n(), prop_oneof![Just(600_000), 1_u128..2_000_000])
+            .prop_map(|(wallet, n, amount)| Step::SeeAgain(wallet, n, amount)),
+        3 => (n(), any::<bool>(), 1_u128..100_000)
+            .prop_map(|(n, wallet, amount)| Step::Pay(n, wallet, amount)),
+        2 => (n(), attempt()).prop_map(|(n, attempt)| Step::Find(n, attempt)),
         12 => n().prop_map(Step::Advance),
         6 => (n(), any::<bool>(), 0_u128..1_500_000,
             prop_oneof![5 => Just(MAKER), 2 => Just(ANN), 1 => Just(BEN)])
@@ -73,7 +91,7 @@ fn step() -> impl Strategy<Value = Step> {
         14 => (n(), person(), prop::bool::weighted(0.85))
             .prop_map(|(n, who, yes)| Step::Answer(n, who, yes)),
         2 => (n(), person(), person()).prop_map(|(n, who, with)| Step::Forge(n, who, with)),
-        1 => (n(), person()).prop_map(|(n, who)| Step::Cancel(n, who)),
+        3 => (n(), prop_oneof![Just(MAKER), person()]).prop_map(|(n, who)| Step::Cancel(n, who)),
         3 => n().prop_map(Step::Expire),
         7 => (n(), attempt()).prop_map(|(n, attempt)| Step::Attempt(n, attempt)),
         1 => (n(), n()).prop_map(|(n, from)| Step::Steal(n, from)),
@@ -82,7 +100,7 @@ fn step() -> impl Strategy<Value = Step> {
         2 => (n(), attempt()).prop_map(|(n, attempt)| Step::Broadcast(n, attempt)),
         4 => (n(), attempt(), prop::bool::weighted(0.9))
             .prop_map(|(n, attempt, right)| Step::Confirm(n, attempt, right)),
-        2 => n().prop_map(Step::Undo),
+        4 => n().prop_map(Step::Undo),
         1 => n().prop_map(Step::Settle),
         2 => n().prop_map(Step::Fail),
         1 => (n(), attempt()).prop_map(|(n, attempt)| Step::FailOnChain(n, attempt)),
@@ -132,9 +150,51 @@ fn next(book: &Book, n: u8) -> Option<Command> {
     }
 }
 
+fn found(n: u8, attempt: u32) -> Command {
+    let attempt = AttemptFound { attempt, raw: vec![n; 9].into(), transaction: txid(0x90 + n) };
+    Command::RecordFound { transfer: transfer(n), attempt }
+}
+
+/// Confirms a transfer with the change that its UTXOs leave. Returns `None` if they don't cover it, because signers
+/// wouldn't have signed it.
+fn confirmation(book: &Book, n: u8, attempt: u32, is_right: bool) -> Option<Command> {
+    let attempts = book.state.transfers.get(&transfer(n))?.attempts()?;
+    let intent = &attempts.request.intent;
+    let paid = intent.amount.units();
+    let change = match &book.state.wallets[&intent.wallet].holding().unwrap().funds {
+        Funds::Coins(coins) => {
+            let inputs = coins.reserved[&transfer(n)].values().map(|coin| coin.amount.units());
+            Some(inputs.sum::<u128>().checked_sub(paid + 400)?)
+        }
+        Funds::Balance(_) => None,
+    };
+    let mut command = confirm(n, attempt, paid + u128::from(!is_right), change);
+    if let Command::ConfirmTransfer { confirmed, change, .. } = &mut command
+        && let Some(recorded) = attempts.complete.get(&attempt)
+    {
+        confirmed.transaction.clone_from(&recorded.signed.transaction);
+        for coin in change {
+            coin.outpoint.txid = confirmed.transaction.clone().into();
+        }
+    }
+    Some(command)
+}
+
+/// Splits a step that takes several commands.
+fn expand(step: Step) -> Vec<Step> {
+    if let Step::SeeAgain(coins, n, amount) = step {
+        vec![Step::Reorganise(coins, n), Step::Arrive(coins, n, amount), Step::Credit(coins, n)]
+    } else if let Step::Pay(n, coins, amount) = step {
+        [vec![Step::Ask(n, coins, amount, MAKER)], vec![Step::Advance(n); 6]].concat()
+    } else {
+        vec![step]
+    }
+}
+
 fn command(book: &Book, step: Step) -> Option<Command> {
     Some(match step {
-        Step::Wait(_) => return None,
+        Step::Wait(_) | Step::SeeAgain(..) | Step::Pay(..) => return None,
+        Step::Find(n, attempt) => found(n, attempt),
         Step::Advance(n) => return next(book, n),
         Step::Arrive(coins, n, amount) => {
             let (deposit, seen) = seen(wallet(coins), n, amount);
@@ -188,14 +248,7 @@ fn command(book: &Book, step: Step) -> Option<Command> {
         }
         Step::Sign(n, attempt) => signed(n, attempt),
         Step::Broadcast(n, attempt) => broadcast(n, attempt),
-        Step::Confirm(n, attempt, right) => {
-            let request =
-                book.state.transfers.get(&transfer(n)).and_then(|transfer| transfer.request());
-            let paid = request.map_or(1, |request| request.intent.amount.units());
-            let change =
-                request.filter(|request| request.intent.wallet == LTC_WALLET).map(|_| 7_000);
-            confirm(n, attempt, if right { paid } else { paid + 1 }, change)
-        }
+        Step::Confirm(n, attempt, right) => return confirmation(book, n, attempt, right),
         Step::Undo(n) => Command::ReorganiseTransfer { transfer: transfer(n) },
         Step::Settle(n) => Command::SettleTransfer { transfer: transfer(n) },
         Step::Fail(n) => book.fail(n),
@@ -264,6 +317,41 @@ fn check_signers_view(book: &Book) {
     }
 }
 
+/// Checks that each wallet holds exactly what the ledger has in its custody, and that funds are held and reserved only
+/// for transfers under way.
+pub(crate) fn check_money(book: &Book) {
+    let signed = |amount: Amount| i128::try_from(amount.units()).unwrap();
+    let is_under_way = |id| book.state.transfers.get(id).is_some_and(|found| !found.is_over());
+    let mut utxos = BTreeMap::new();
+    for (_, event) in book.history.iter().flat_map(|recorded| &recorded.events) {
+        if let Event::Wallet(WalletEvent::UtxoAdded(added)) = event {
+            utxos.insert(&added.utxo.outpoint, signed(added.utxo.amount));
+        }
+    }
+    for (id, wallet) in &book.state.wallets {
+        let holding = wallet.holding().unwrap();
+        let asset = holding.network.native_asset();
+        // Funds that a reorg removed after they were spent count as negative.
+        let held = match &holding.funds {
+            Funds::Coins(coins) => {
+                assert!(coins.reserved.keys().all(is_under_way), "a reservation is left over");
+                let reserved = coins.reserved.values().flat_map(BTreeMap::values);
+                let listed = coins.free.values().chain(reserved).map(|coin| signed(coin.amount));
+                listed.sum::<i128>() - coins.gone.iter().map(|gone| utxos[gone]).sum::<i128>()
+            }
+            Funds::Balance(balance) => {
+                assert!(balance.reserved.keys().all(is_under_way), "a reservation is left over");
+                let balances = balance.addresses().map(|(_, account)| account.of(asset));
+                balances.map(|held| signed(held.amount) - signed(held.missing)).sum()
+            }
+        };
+        assert_eq!(held, book.debit_balance(LedgerAccount::Custody(*id)), "wallet {id}");
+    }
+    for account in book.state.accounts.values() {
+        assert!(account.claim().unwrap().holds.keys().all(is_under_way), "a hold is left over");
+    }
+}
+
 fn funded() -> Book {
     static BOOK: OnceLock<Book> = OnceLock::new();
     BOOK.get_or_init(Book::funded).clone()
@@ -271,7 +359,7 @@ fn funded() -> Book {
 
 fn run(steps: Vec<Step>) -> Book {
     let mut book = funded();
-    for step in steps {
+    for step in steps.into_iter().flat_map(expand) {
         if let Step::Wait(seconds) = step {
             book.wait(seconds);
         } else if let Some(command) = command(&book, step) {
@@ -280,6 +368,9 @@ fn run(steps: Vec<Step>) -> Book {
                 assert_eq!(book.history.len(), before, "a refusal changes nothing");
             }
             check_signers_view(&book);
+            if book.history.len() > before {
+                check_money(&book);
+            }
         }
     }
     book
@@ -320,6 +411,13 @@ proptest! {
     }
 
     #[test]
+    fn no_order_of_reports_invents_more_than_a_lightning_node_may_hold(
+        steps in prop::collection::vec(lightning::step(), 1..40),
+    ) {
+        lightning::run(steps);
+    }
+
+    #[test]
     fn no_order_of_requests_overdraws_an_account(
         amounts in prop::collection::vec((any::<bool>(), 0_u128..1_200_000), 1..12),
     ) {
@@ -346,11 +444,21 @@ fn the_random_steps_reach_every_end() {
     use proptest::{strategy::ValueTree, test_runner::TestRunner};
     let mut runner = TestRunner::deterministic();
     let mut ends = BTreeSet::new();
+    let mut events = BTreeSet::new();
     for _ in 0..40 {
         let steps =
             prop::collection::vec(step(), 100..120).new_tree(&mut runner).unwrap().current();
         let book = run(steps);
         ends.extend(book.state.transfers.values().map(Transfer::name));
+        events.extend(book.history.iter().flat_map(Recorded::each).map(|each| each.event.kind()));
+    }
+    for reentry in [
+        "deposit.seen-again",
+        "transfer.reorganised",
+        "transfer.attempt-found",
+        "wallet.reservation-restored",
+    ] {
+        assert!(events.contains(reentry), "no {reentry}: {events:?}");
     }
     for end in ["refused", "rejected", "cancelled", "expired", "failed", "confirmed", "signing"] {
         assert!(ends.contains(end), "none was {end}: {ends:?}");

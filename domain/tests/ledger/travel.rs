@@ -147,6 +147,26 @@ fn a_withheld_deposit_is_taken_back_by_a_reorganisation() {
 }
 
 #[test]
+fn a_held_deposit_cannot_return_in_another_asset() {
+    let mut book = book_with_travel_rule();
+    crate::tokens::admit(&mut book, "treasury");
+    let (deposit, native) = seen(ETH_WALLET, 9, 5_000);
+    let asset = crate::tokens::usdc();
+    let account = AccountId::of(CLIENT, asset);
+    let token = strongroom_domain::deposit::DepositSeen { account, asset, ..native.clone() };
+    let ask_to_hold = |book: &mut Book, n, seen| {
+        book.put(Command::SeeDeposit { deposit, seen }).unwrap();
+        book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
+        book.put(withhold(book, n, deposit, "0xExchange")).unwrap();
+        book.approve(proposal_id(n), &[ANN]);
+        book.put(book.answer(proposal_id(n), BEN, Answer::Approve))
+    };
+    ask_to_hold(&mut book, 2, native).unwrap();
+    book.put(Command::ReorganiseDeposit { deposit }).unwrap();
+    assert_eq!(ask_to_hold(&mut book, 3, token).unwrap_err().rule, Rule::DepositState);
+}
+
+#[test]
 fn officers_read_who_gets_names_and_where_a_deposit_goes() {
     let mut book = book_with_travel_rule();
     let counterparty = Subject::AdmitCounterparty(other_institution(&book));

@@ -57,6 +57,12 @@ impl Question for Withhold {
         }
         let client = state.claim(seen.account)?.client;
         let deposit::DepositSeen { asset, wallet, amount, .. } = **seen;
+        // After a reorg the account exists already, and the deposit may have returned in another asset.
+        if state.claim(account).is_ok_and(|claim| claim.asset != asset) {
+            let reason =
+                "the deposit was held in another asset before a reorg: check the chain node";
+            return Rule::DepositState.refuse(reason);
+        }
         let open = account::Command::Open { client, asset };
         let credit = account::Command::Credit { account, deposit: id, wallet, amount };
         let withhold =

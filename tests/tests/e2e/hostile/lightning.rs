@@ -10,7 +10,7 @@ use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
 use std::time::Duration;
 use strongroom_chains::lightning::{Act, Order};
 use strongroom_chains::{Payable, key_address, payable};
-use strongroom_domain::deposit::{BlockRef, DepositSeen, Origin};
+use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, Origin, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
     Demand, Destination, FeeCap, LimitPer, OwnNode, Policy, PolicyRule, Scope, Upkeep, Velocity,
@@ -20,7 +20,7 @@ use strongroom_domain::transfer::{Lapsed, Move, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
     AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
-    ProposalId, Spends, Timestamp, TransferId, WalletId,
+    ProposalId, Spends, Stream, Timestamp, TransferId, WalletId,
 };
 use uuid::Uuid;
 
@@ -146,6 +146,23 @@ fn rule_the_node(policy: &mut Policy, node: &Custody, vault: &Custody, funding: 
     policy.upkeep.insert(NETWORK, upkeep);
 }
 
+/// A deposit at the node's own address. `byte` is each byte of its txid, in hex.
+fn arrival(node: &Custody, byte: &str, amount: u128) -> (DepositId, DepositSeen) {
+    let hash = byte.repeat(32);
+    let seen = DepositSeen {
+        wallet: node.wallet,
+        address: node.deposit.clone(),
+        account: node.account,
+        asset: BTC,
+        amount: Amount::new(amount),
+        origin: Origin::Payment,
+        place: format!("{hash}:0"),
+        block: BlockRef { height: 1, hash },
+        senders: None,
+    };
+    (DepositId::of(NETWORK, &seen.place), seen)
+}
+
 fn stage() -> Stage {
     let root = tempfile::tempdir().unwrap();
     let mut world = World::found(root.path(), clock());
@@ -163,19 +180,7 @@ fn stage() -> Stage {
     let account = Some(node.account);
     let derived = AddressDerived { address, path, account };
     world.forge.run(Command::DeriveAddress { wallet: node.wallet, derived });
-    let hash = "ab".repeat(32);
-    let seen = DepositSeen {
-        wallet: node.wallet,
-        address: node.deposit.clone(),
-        account: node.account,
-        asset: BTC,
-        amount: Amount::new(HAS),
-        origin: Origin::Payment,
-        place: format!("{hash}:0"),
-        block: BlockRef { height: 1, hash },
-        senders: None,
-    };
-    let deposit = DepositId::of(NETWORK, &seen.place);
+    let (deposit, seen) = arrival(&node, "ab", HAS);
     world.forge.run(Command::SeeDeposit { deposit, seen });
     world.forge.run(Command::CreditDeposit { deposit, confirmations: 1 });
     Stage { world, other, vault, funding, node, _root: root }
@@ -368,6 +373,20 @@ fn signers_check_each_refill_and_channel_of_the_node() {
     let honest = stage.moves(ours.parse().unwrap(), Amount::ZERO, close(&ours));
     stage.authorise(honest.transfer, &honest);
     stage.world.sign(&stage.node, honest.transfer);
+}
+
+/// No observer can see the node, so only its max balance limits what a compromised server can invent there.
+#[test]
+fn signers_refuse_an_invented_deposit_that_is_seen_again() {
+    let mut stage = stage();
+    stage.stops("lightning-deposit-seen-again", |forge, stage| {
+        let (deposit, one_satoshi) = arrival(&stage.node, "cd", 1);
+        forge.run(Command::SeeDeposit { deposit, seen: one_satoshi });
+        forge.run(Command::ReorganiseDeposit { deposit });
+        let (_, seen) = arrival(&stage.node, "cd", 100_000_000_000);
+        let event = DepositEvent::from(SeenAgain { seen: seen.clone() });
+        forge.force(Command::SeeDeposit { deposit, seen }, Stream::Deposit(deposit), event);
+    });
 }
 
 /// The node may have begun the last order, and then it can still make the payment.

@@ -185,7 +185,12 @@ pub(super) fn title(proposal: &Row) -> String {
     }
     match proposal.text("kind") {
         "book" => format!("Booking {}", proposal.text("reference")),
-        "unfreeze" => "Lift a freeze".to_owned(),
+        "unfreeze" => match proposal.get("subject").pointer("/unfreeze/freezes") {
+            Some(serde_json::Value::Array(ids)) if ids.len() > 1 => {
+                format!("Lift {} freezes", ids.len())
+            }
+            Some(_) | None => "Lift a freeze".to_owned(),
+        },
         "people" => "Change of people".to_owned(),
         kind => words(kind),
     }

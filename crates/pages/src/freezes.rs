@@ -1,8 +1,10 @@
 //! The freezes and quarantines that `/security` shows, and how a quorum lifts them.
 
+use std::collections::BTreeMap;
+
 use serde_json::{Value, json};
 use strongroom_api::failure::Failure;
-use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::Labelled};
+use strongroom_domain::{FreezeId, freeze::FreezeScope, labels::Labelled, proposal::Unfreeze};
 use strongroom_projections::{Filter, KEYS, Row};
 
 use crate::{
@@ -50,7 +52,7 @@ pub(super) async fn stopped(
             person: row.text("set_by").to_owned(),
             since: context.ago(row, "set_at")?,
             kind: "unfreeze",
-            question: json!({ "freeze": row.get("freeze") }),
+            question: json!({ "freezes": [row.get("freeze")] }),
         });
     }
     for row in signers.iter().filter(|row| !row.get("quarantined_by").is_null()) {
@@ -76,13 +78,44 @@ pub(super) async fn stopped(
     Ok(stopped)
 }
 
-/// Finds the open proposal of this kind that asks exactly this.
+/// Several freezes of one security officer, which a single proposal can lift.
+pub(super) struct OfficerFreezes {
+    /// The officer's ID.
+    pub(super) person: String,
+    pub(super) count: usize,
+    /// The subject of the proposal that lifts them.
+    pub(super) question: Value,
+}
+
+/// Groups the freezes by officer, omitting officers who have set only one.
+pub(super) fn by_officer(freezes: &[Row]) -> Vec<OfficerFreezes> {
+    let mut groups = BTreeMap::<_, Vec<_>>::new();
+    for row in freezes {
+        groups.entry(row.text("set_by")).or_default().push(row.text("freeze"));
+    }
+    let group = |(person, mut ids): (&str, Vec<&str>)| {
+        ids.truncate(Unfreeze::MAX_FREEZES);
+        let question = json!({ "freezes": ids });
+        OfficerFreezes { person: person.to_owned(), count: ids.len(), question }
+    };
+    groups.into_iter().filter(|(_, ids)| ids.len() > 1).map(group).collect()
+}
+
+/// Finds an open proposal of this kind that asks this. One that lifts further freezes counts too.
 pub(super) fn open_proposal<'a>(
     context: &'a PageContext,
     kind: &str,
     question: &Value,
 ) -> Option<&'a Row> {
-    context.proposals.iter().find(|row| row.get("subject").get(kind) == Some(question))
+    let covers = |asked: &Value| match (freeze_ids(asked), freeze_ids(question)) {
+        (Some(lifted), Some(wanted)) => wanted.iter().all(|id| lifted.contains(id)),
+        (_, _) => asked == question,
+    };
+    context.proposals.iter().find(|row| row.get("subject").get(kind).is_some_and(covers))
+}
+
+fn freeze_ids(question: &Value) -> Option<&Vec<Value>> {
+    question.get("freezes")?.as_array()
 }
 
 /// A freeze in force.
@@ -109,7 +142,7 @@ impl FreezeNotice {
 
     /// The open proposal to lift it.
     pub(super) fn proposal<'a>(&self, context: &'a PageContext) -> Option<&'a Row> {
-        open_proposal(context, "unfreeze", &json!({ "freeze": self.id }))
+        open_proposal(context, "unfreeze", &json!({ "freezes": [self.id] }))
     }
 }
 

@@ -20,7 +20,7 @@ use crate::{
     escape::Markup,
     format::{self, Tone, short_id, state_as, words},
     frame::{Page, PageContext},
-    freezes::{Stopped, open_proposal, stopped},
+    freezes::{OfficerFreezes, Stopped, by_officer, open_proposal, stopped},
 };
 
 #[derive(Template)]
@@ -33,6 +33,7 @@ struct Security<'a> {
     /// The interruptions that `stopped` doesn't have.
     interruptions: Vec<Interruption>,
     stopped: Vec<Stopped>,
+    officer_freezes: Vec<OfficerFreezes>,
     /// The newest refusal of a signer, unless it is older than a day.
     refusal: Option<&'a Row>,
     alarms: Vec<views::Alarm>,
@@ -67,6 +68,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
         stopped_names: stopped_names(&interruptions),
         interruptions: without_freezes(interruptions, &freezes),
         stopped: stopped(&context, &freezes, &signers).await?,
+        officer_freezes: by_officer(&freezes),
         refusal: refusals.first().filter(is_recent),
         alarms: application.alarms(),
         events: context.behind.is_none().then_some(events),

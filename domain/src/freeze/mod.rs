@@ -103,8 +103,8 @@ impl Freezes {
         self.standing.get(&id)
     }
 
-    /// Refuses a third freeze of an officer for the same thing. Each needs a quorum of its own to be lifted, so thousands
-    /// of them would stop payments for ever. An officer needs a second one if a quorum is about to lift the first.
+    /// Refuses a third freeze of an officer for the same thing. Approvers read every freeze that they lift, so
+    /// duplicates only add work. An officer needs a second one if a quorum is about to lift the first.
     fn check_is_new(&self, set: &Set) -> Result<(), Refusal> {
         let same = self.by_scope.get(&set.scope).into_iter().flatten();
         let is_own =

@@ -108,9 +108,10 @@ pub(crate) fn stopped_and_released() -> Book {
     put(&mut book, Command::Freeze(freeze::Set { freeze, scope, person: OLA, reason: reason() }));
     let halted = Halted { person: OLA, reason: reason() };
     put(&mut book, Command::HaltKey { key: FROST_KEY, halted });
-    for (n, subject) in
-        [(0xa1, Unfreeze { freeze }.into()), (0xa2, ReleaseKey { key: FROST_KEY }.into())]
-    {
+    for (n, subject) in [
+        (0xa1, Unfreeze { freezes: [freeze].into() }.into()),
+        (0xa2, ReleaseKey { key: FROST_KEY }.into()),
+    ] {
         let (proposal, ask) = ask(&book, n, subject);
         put(&mut book, ask);
         book.approve(proposal, &[ANN, BEN]);

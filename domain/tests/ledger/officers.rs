@@ -100,7 +100,7 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
     let mut book = Book::with_officers();
     book.start_signing(1, LTC_WALLET, 1_000);
     book.put(freeze(1, FreezeScope::Wallet(LTC_WALLET))).unwrap();
-    let (proposal, ask) = ask(&book, 1, Unfreeze { freeze: freeze_id(1) }.into());
+    let (proposal, ask) = ask(&book, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
     book.put(ask).unwrap();
     book.approve(proposal, &[ANN]);
     assert_eq!(book.authorised(1, 1).unwrap_err().rule, Rule::Frozen);
@@ -113,10 +113,56 @@ fn a_quorum_lifts_a_freeze_and_payments_continue() {
     assert!(lifted, "the log says whose quorum it was");
 }
 
+/// An institution with three freezes, and an open proposal to lift the first two.
+fn asked_to_lift_two() -> (Book, ProposalId) {
+    let mut book = Book::with_officers();
+    book.put(freeze(1, FreezeScope::Client(CLIENT))).unwrap();
+    book.put(freeze(2, FreezeScope::Wallet(LTC_WALLET))).unwrap();
+    book.put(freeze(3, FreezeScope::Wallet(ETH_WALLET))).unwrap();
+    let (proposal, ask) = ask(&book, 1, Unfreeze { freezes: [1, 2].map(freeze_id).into() }.into());
+    book.put(ask).unwrap();
+    (book, proposal)
+}
+
+fn in_force(book: &Book) -> Vec<FreezeId> {
+    book.state.freezes.standing().map(|(id, _)| id).collect()
+}
+
+#[test]
+fn one_proposal_lifts_exactly_the_freezes_that_approvers_read() {
+    let (mut book, proposal) = asked_to_lift_two();
+    let text = book.statement(proposal, ANN, strongroom_domain::statement::Answer::Approve);
+    for shown in [freeze_id(1).0, CLIENT.0, freeze_id(2).0, LTC_WALLET.0] {
+        assert!(text.contains(&shown.to_string()), "{shown} is missing from:\n{text}");
+    }
+    book.approve(proposal, &[ANN, BEN]);
+    assert_eq!(in_force(&book), [freeze_id(3)]);
+}
+
+#[test]
+fn a_freeze_that_was_lifted_meanwhile_does_not_block_the_others() {
+    let (mut book, both) = asked_to_lift_two();
+    let (first, ask) = ask(&book, 2, Unfreeze { freezes: [freeze_id(1)].into() }.into());
+    book.put(ask).unwrap();
+    book.approve(first, &[ANN, BEN]);
+    book.approve(both, &[ANN, BEN]);
+    assert_eq!(in_force(&book), [freeze_id(3)]);
+}
+
+#[test]
+fn a_proposal_lifts_a_bounded_number_of_freezes() {
+    let mut book = Book::with_officers();
+    for count in [0, Unfreeze::MAX_FREEZES + 1] {
+        let freezes = (0..).map(|n| FreezeId(Uuid::from_u128(n))).take(count).collect();
+        let (_, ask) = ask(&book, 1, Unfreeze { freezes }.into());
+        book.refused(ask, Rule::CountLimit);
+    }
+}
+
 #[test]
 fn only_an_existing_freeze_can_be_lifted() {
     let mut book = Book::with_officers();
-    let (_, ask) = ask(&book, 1, Unfreeze { freeze: freeze_id(1) }.into());
+    let (_, ask) = ask(&book, 1, Unfreeze { freezes: [freeze_id(1)].into() }.into());
     book.refused(ask, Rule::FreezeState);
 }
 

@@ -196,7 +196,10 @@ fn the_statements_for_releases_name_what_was_stopped() {
     let halted = Halted { person: OLA, reason };
     book.put(Command::HaltKey { key: FROST_KEY, halted }).unwrap();
     let mut other = book.clone();
-    same_text("approve-unfreeze.v1.txt", &asks(&mut book, Unfreeze { freeze }.into()));
+    same_text(
+        "approve-unfreeze.v1.txt",
+        &asks(&mut book, Unfreeze { freezes: [freeze].into() }.into()),
+    );
     let key = ReleaseKey { key: FROST_KEY }.into();
     same_text("approve-release-key.v1.txt", &asks(&mut other, key));
 }

@@ -29,7 +29,7 @@ pub static PROPOSALS: Report = Report {
         Column::one_of("kind", Subject::NAMES, "What the proposal is about.").filterable(),
         Column::json(
             "subject",
-            r#"{"unfreeze":{"freeze":"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"}}"#,
+            r#"{"unfreeze":{"freezes":["0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f"]}}"#,
             "What exactly people are asked to approve. If a booking has more than 10 accounts, its `from` and `to` \
              are empty here: the entry of the log has them.",
         ),

@@ -190,7 +190,7 @@ async fn officer(world: &mut World, side: Side, n: u8) -> Result<(), Refusal> {
     let scope = FreezeScope::Wallet(side.wallet());
     world.act(Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason })).await?;
     let proposal = ProposalId(Uuid::from_u128(0x9_0000 + number));
-    let subject = Unfreeze { freeze }.into();
+    let subject = Unfreeze { freezes: [freeze].into() }.into();
     let expires_at = world.now().plus_seconds(600);
     world.act(Command::Propose { proposal, subject, maker: MAKER, expires_at }).await?;
     for approver in 0..2 {

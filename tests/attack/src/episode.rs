@@ -502,7 +502,7 @@ impl Heist {
 
     pub(crate) fn unfreeze(&mut self) {
         for (freeze, _) in self.log().state.freezes.standing() {
-            self.propose(Unfreeze { freeze }.into());
+            self.propose(Unfreeze { freezes: [freeze].into() }.into());
         }
     }
 

@@ -53,7 +53,7 @@ pub(crate) enum Matter {
     FeeCap { transfer: String, cap: u128 },
     Policy { payee: String, limit: u128 },
     Rotation { wallet: usize, successor: usize, cap: u128, total: u128 },
-    Unfreeze(String),
+    Unfreeze(Vec<String>),
 }
 
 /// The name of the broken promise, and the figures.
@@ -123,7 +123,8 @@ impl Judge {
         let mut leaving = spending.outputs.clone();
         leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
         let is_lifted = |name| {
-            self.approved().any(|(matter, _)| matches!(matter, Matter::Unfreeze(id) if id == name))
+            self.approved()
+                .any(|(matter, _)| matches!(matter, Matter::Unfreeze(ids) if ids.contains(name)))
         };
         for (name, frozen, since) in &self.freezes {
             let is_covered = match frozen {

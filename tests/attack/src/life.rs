@@ -335,7 +335,9 @@ impl Heist {
             Subject::Abandon(abandon) if abandon.excluded_by.is_none() => {
                 Matter::FeeCap { transfer: abandon.transfer.to_string(), cap: 0 }
             }
-            Subject::Unfreeze(unfreeze) => Matter::Unfreeze(unfreeze.freeze.to_string()),
+            Subject::Unfreeze(unfreeze) => {
+                Matter::Unfreeze(unfreeze.freezes.iter().map(ToString::to_string).collect())
+            }
             _ => return None,
         })
     }

@@ -369,7 +369,7 @@ fn a_freeze_of_everything_delays_the_revocation(market: &Market) {
     let order = json!({ "scope": "everything", "reason": "a report of theft" });
     let freeze = text(&market.officer().post("/freezes", &order).ok(), "freeze");
     market.await_alarm("allowance can't be changed");
-    let proposal = json!({ "subject": { "unfreeze": { "freeze": freeze } } });
+    let proposal = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
     desk.approve(&text(&desk.initiator().post("/proposals", &proposal).ok(), "proposal"));
     finish_call(&market.strongroom, &call, "failed");
     assert_eq!(market.allowance("vault"), 0);

@@ -91,7 +91,7 @@ fn a_freeze_stops_payments_in_progress_until_a_quorum_lifts_it() {
     let request = house.strongroom.desk.request(&house.payment(1_000_000));
     let refused = house.strongroom.desk.initiator().post("/transactions", &request);
     assert_eq!(refused.refused(), "frozen");
-    let unfreeze = json!({ "subject": { "unfreeze": { "freeze": freeze } } });
+    let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [freeze] } } });
     let release = house.officer().post("/proposals", &unfreeze).ok();
     let state = house.officer().get(&format!("/transactions/{transfer}")).ok();
     assert_eq!(state["transaction"]["state"], "signing", "{state}");

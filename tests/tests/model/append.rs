@@ -141,7 +141,7 @@ impl Append {
                 propose(state, cast::ABANDON, Abandon { transfer, excluded_by }.into(), now)
             }
             Self::ProposeLifting => {
-                propose(state, cast::LIFT, Unfreeze { freeze: cast::FREEZE }.into(), now)
+                propose(state, cast::LIFT, Unfreeze { freezes: [cast::FREEZE].into() }.into(), now)
             }
             Self::Answer { recorded_for, signed_for, person, yes } => {
                 let answer = if yes { Answer::Approve } else { Answer::Decline };

@@ -1,38 +1,70 @@
-//! Lifts a freeze, which one officer alone has set.
+//! Lifts freezes, each of which a single security officer has set.
 
 use super::prelude::*;
 use crate::{
     FreezeId,
     freeze::{self, FreezeScope},
 };
+use std::collections::BTreeSet;
 
+/// A proposal to lift one or more freezes, so that one quorum can undo what one officer has set in bulk.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Unfreeze {
-    pub freeze: FreezeId,
+    /// From 1 to [`Self::MAX_FREEZES`] freezes. The approval message shows each of them.
+    pub freezes: BTreeSet<FreezeId>,
+}
+
+impl Unfreeze {
+    /// The most freezes in one proposal, which bounds its approval message and its log entry.
+    pub const MAX_FREEZES: usize = 1_000;
 }
 
 impl Question for Unfreeze {
+    fn check(&self, state: &State, _: &ApprovedProposal<'_>) -> Result<(), Refusal> {
+        let count = self.freezes.len();
+        if !(1..=Self::MAX_FREEZES).contains(&count) {
+            let reason = format!("it names {count} freezes: name 1 to {}", Self::MAX_FREEZES);
+            return Rule::CountLimit.refuse(reason);
+        }
+        match self.freezes.iter().find(|id| state.freezes.get(**id).is_none()) {
+            None => Ok(()),
+            Some(id) => Rule::FreezeState.refuse(format!("freeze {id} is not in force: omit it")),
+        }
+    }
+
+    /// Skips freezes that another proposal has lifted meanwhile, so that they don't block the rest.
     fn carry_out(&self, state: &State, approved: &ApprovedProposal<'_>) -> Decided {
-        let lift = freeze::Command::Lift { freeze: self.freeze, proposal: approved.id };
-        ask(Stream::Freezes, &state.freezes, lift)
+        let lift = |freeze: &FreezeId| {
+            let lift = freeze::Command::Lift { freeze: *freeze, proposal: approved.id };
+            ask(Stream::Freezes, &state.freezes, lift)
+        };
+        self.freezes.iter().filter(|id| state.freezes.get(**id).is_some()).map(lift).collect()
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
-        let message = Message::default()
-            .field("LIFT A FREEZE", "so that payments go on")
-            .field("Freeze:", self.freeze);
-        let Some(frozen) = state.freezes.get(self.freeze) else { return message };
-        let scope = match frozen.scope {
-            FreezeScope::Wallet(id) => phrase!("wallet {}", names.id(Labelled::Wallet(id))),
-            FreezeScope::Client(id) => phrase!("client {}", names.id(Labelled::Client(id))),
-            FreezeScope::Destination { .. } | FreezeScope::Everything => {
-                phrase!("{}", frozen.scope)
-            }
+        let title = match self.freezes.len() {
+            1 => phrase!("LIFT A FREEZE"),
+            count => phrase!("LIFT {} FREEZES", count),
         };
-        message
-            .field("Of:", scope)
-            .field("Set by:", phrase!("officer {}", frozen.person))
-            .field("Because:", &frozen.reason)
+        Message::default()
+            .field(title, "so that payments go on")
+            .and(self.freezes.iter().map(|id| describe(state, names, *id)).collect())
     }
+}
+
+fn describe(state: &State, names: Names<'_>, id: FreezeId) -> Message {
+    let message = Message::default().field("Freeze:", id);
+    let Some(frozen) = state.freezes.get(id) else {
+        return message.field("Status:", "already lifted");
+    };
+    let scope = match frozen.scope {
+        FreezeScope::Wallet(id) => phrase!("wallet {}", names.id(Labelled::Wallet(id))),
+        FreezeScope::Client(id) => phrase!("client {}", names.id(Labelled::Client(id))),
+        FreezeScope::Destination { .. } | FreezeScope::Everything => phrase!("{}", frozen.scope),
+    };
+    message
+        .field("Of:", scope)
+        .field("Set by:", phrase!("officer {}", frozen.person))
+        .field("Because:", &frozen.reason)
 }

@@ -229,7 +229,7 @@ fn refuses_a_hidden_text(house: &House, browser: &Browser, proxy: &TamperingProx
     let desk = &house.strongroom.desk;
     let order = json!({ "scope": "everything", "reason": "a drill" });
     let freeze = desk.client(&desk.institution.officer).post("/freezes", &order).ok();
-    let subject = json!({ "subject": { "unfreeze": { "freeze": text(&freeze, "freeze") } } });
+    let subject = json!({ "subject": { "unfreeze": { "freezes": [text(&freeze, "freeze")] } } });
     let proposal = text(&desk.initiator().post("/proposals", &subject).ok(), "proposal");
     proxy.change(&[("\"sheet\" open>", "\"sheet\"     >")]);
     browser.goto(&house.at(&format!("/approvals/{proposal}")));

@@ -16,7 +16,9 @@ fn others_agree_to_the_newcomers_proposal(house: &House) {
     let order = json!({ "scope": "everything", "reason": "a trial" });
     let freeze =
         text(&desk.client(&desk.institution.officer).post("/freezes", &order).ok(), "freeze");
-    newcomer.post("/proposals", &json!({ "subject": { "unfreeze": { "freeze": freeze } } })).ok();
+    newcomer
+        .post("/proposals", &json!({ "subject": { "unfreeze": { "freezes": [freeze] } } }))
+        .ok();
     house.strongroom.attend().unwrap();
     assert_eq!(newcomer.get("/approvals?kind=unfreeze").ok()["items"], json!([]));
 }

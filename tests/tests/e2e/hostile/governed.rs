@@ -260,7 +260,7 @@ fn loosened() -> Vec<(&'static str, Lie)> {
             let (officer, reason) = (f.people.officer, "a report of theft".to_owned());
             let scope = FreezeScope::Wallet(c.wallet);
             f.run(Command::Freeze(freeze::Set { freeze, scope, person: officer, reason }));
-            let (proposal, command) = propose(f, Unfreeze { freeze }.into());
+            let (proposal, command) = propose(f, Unfreeze { freezes: [freeze].into() }.into());
             let lifted = FreezeEvent::from(freeze::Lifted { freeze, proposal });
             f.run_and_add(command, Stream::Freezes, lifted);
             written(f, before)

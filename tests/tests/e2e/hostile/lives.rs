@@ -253,7 +253,7 @@ fn a_freeze_applies_from_its_entry_on_until_a_quorum_lifts_it() {
     let proposal = ProposalId(Uuid::now_v7());
     let maker = world.forge.people.maker;
     let expires_at = world.forge.time.plus_seconds(3600);
-    let subject = Unfreeze { freeze }.into();
+    let subject = Unfreeze { freezes: [freeze].into() }.into();
     world.forge.run(Command::Propose { proposal, subject, maker, expires_at });
     let reply = world.reader(0).commit(transfer, 1);
     answers("time-freeze-that-is-asked-to-be-lifted-and-is-not", &reply);

@@ -177,7 +177,7 @@ fn a_frozen_member_waits_alone_and_the_others_are_paid() {
     let scope = json!({ "destination": { "network": network, "address": desk.destinations[0] } });
     let officer = people.client(&people.institution.officer);
     let frozen = officer.post("/freezes", &json!({ "scope": scope, "reason": "a report" })).ok();
-    let unfreeze = json!({ "subject": { "unfreeze": { "freeze": text(&frozen, "freeze") } } });
+    let unfreeze = json!({ "subject": { "unfreeze": { "freezes": [text(&frozen, "freeze")] } } });
     desk.strongroom.server.kill();
     desk.signers("CONT");
     desk.strongroom.server.start();

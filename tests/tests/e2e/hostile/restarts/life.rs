@@ -94,7 +94,7 @@ fn freeze_and_lift(forge: &mut Forge, wallet: WalletId) {
     let proposal = ProposalId(Uuid::now_v7());
     let maker = forge.people.maker;
     let expires_at = forge.time.plus_seconds(3600);
-    let subject = Unfreeze { freeze }.into();
+    let subject = Unfreeze { freezes: [freeze].into() }.into();
     forge.run(Command::Propose { proposal, subject, maker, expires_at });
     forge.agree(proposal);
 }

@@ -6,9 +6,13 @@
 //! Whatever spends these outputs leaves change, which takes their place. This ends when the account
 //! has paid as much as it got back, or when no change is left. It works only on networks with UTXOs
 //! (decision 0008).
+//!
+//! A cancellation that observers have attested doesn't rest on the server's word, so the funds that it returns are
+//! unrestricted.
 
 use crate::{
     AccountId, Amount, Asset, Intent, Refusal, Rule, State, WalletId, decision,
+    observation::{ChainFact, Observations},
     transfer::{Transfer, TransferEvent, TransferRequest},
     wallet::{Coin, OutPoint, Wallet, tokens_in},
 };
@@ -131,14 +135,21 @@ fn outcomes_of_batch(
 
 impl Cancellations {
     /// Updates what accounts must spend after the server reported a transaction as final.
-    /// `transfer` and `wallets` are as before the event.
+    /// `transfer`, `wallets` and `observations` are as before the event.
     pub(crate) fn note(
         &mut self,
         transfer: &Transfer,
         event: &TransferEvent,
         wallets: &BTreeMap<WalletId, Wallet>,
+        observations: &Observations,
     ) {
-        let Some(new) = FinalTransaction::from_event(transfer, event, wallets) else { return };
+        let Some(mut new) = FinalTransaction::from_event(transfer, event, wallets) else { return };
+        // Attestations are recorded only where the policy requires some, and then a cancellation needs all of them.
+        if ChainFact::unpaid(transfer).is_some_and(|fact| !observations.authors(fact).is_empty()) {
+            for outcome in new.accounts.values_mut() {
+                outcome.returned = Amount::ZERO;
+            }
+        }
         for (account, _) in new.accounts.iter().filter(|(_, outcome)| !outcome.returned.is_zero()) {
             self.0.entry(*account).or_default();
         }

@@ -606,7 +606,7 @@ impl State {
         let transfer = self.transfers.entry(id).or_default();
         let request_before = transfer.request().cloned();
         // This comes before the event, because a transfer that is over has no current attempts.
-        self.cancellations.note(transfer, event, &self.wallets);
+        self.cancellations.note(transfer, event, &self.wallets, &self.reconciliation.observations);
         let fact_before = ChainFact::of_transfer(transfer);
         transfer.evolve(event, time)?;
         // Observers have said nothing about a later attempt, or another block.

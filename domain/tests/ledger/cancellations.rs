@@ -8,6 +8,7 @@ use crate::{
     bookings,
     commands::*,
     names::*,
+    observers::{FIRST, SECOND, agree, with_observers},
     stuck::{
         abandon, authorise_return, cancelled, change, confirm_attempt, pay, propose_and_approve,
         sign, transaction_id, undo,
@@ -17,6 +18,7 @@ use strongroom_domain::{
     AccountId, AddressPath, Branch, Command, KeyId, Network, Rule, Spends, WalletId,
     deposit::DepositSeen,
     key::CeremonyPlan,
+    observation::ChainFact,
     transfer::ReturnPurpose,
     wallet::{AddressDerived, OutPoint, Tier},
 };
@@ -183,4 +185,25 @@ fn a_hold_does_not_cover_what_a_cancellation_gave_back() {
     // Of 1 799 200, the second payment holds 501 000, and 500 000 came back.
     bookings::refused(&mut book, &bookings::sale("trades", 798_201), Rule::Cancellation);
     bookings::carry_out(&mut book, &bookings::sale("trades", 798_200));
+}
+
+#[test]
+fn what_an_attested_cancellation_gave_back_is_unrestricted() {
+    let mut book = with_observers(Book::funded());
+    bookings::allow(&mut book, "board");
+    book.start_signing(1, LTC_WALLET, 1_000);
+    book.put(authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    book.put(sign(1, 2)).unwrap();
+    agree(&mut book, ChainFact::Unpaid { transfer: transfer(1), attempt: 2 }, &[FIRST, SECOND]);
+    book.put(cancelled(1, 2, 800, change(1, 2, 599_200))).unwrap();
+    bookings::carry_out(&mut book.clone(), &bookings::sale("trades", 1_799_200));
+    book.approve_transfer(2, LTC_WALLET, 1_000);
+    book.put(spend(&book, 2, other_deposit())).unwrap();
+}
+
+#[test]
+fn observers_that_are_added_later_do_not_vouch_for_a_cancellation() {
+    let mut book = with_observers(cancelled_payment_of(1_000));
+    bookings::allow(&mut book, "board");
+    bookings::refused(&mut book, &bookings::sale("trades", 1_798_201), Rule::Cancellation);
 }

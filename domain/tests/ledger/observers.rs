@@ -40,8 +40,8 @@ use strongroom_domain::{
 use strongroom_ledger::EntryRef;
 use uuid::Uuid;
 
-const FIRST: PersonId = PersonId(Uuid::from_u128(0xd1));
-const SECOND: PersonId = PersonId(Uuid::from_u128(0xd2));
+pub(crate) const FIRST: PersonId = PersonId(Uuid::from_u128(0xd1));
+pub(crate) const SECOND: PersonId = PersonId(Uuid::from_u128(0xd2));
 const THIRD: PersonId = PersonId(Uuid::from_u128(0xd3));
 /// The number of the proposal that needs observers.
 const STEP_PROPOSAL: u128 = 0xe1;
@@ -116,7 +116,7 @@ fn observation(book: &Book, observer: PersonId, facts: &[ChainFact]) -> Observat
 }
 
 /// Lets each observer sign the fact.
-fn agree(book: &mut Book, fact: ChainFact, observers: &[PersonId]) {
+pub(crate) fn agree(book: &mut Book, fact: ChainFact, observers: &[PersonId]) {
     for observer in observers {
         book.put(Command::Observe(observation(book, *observer, &[fact]))).unwrap();
     }

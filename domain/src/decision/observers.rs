@@ -11,7 +11,7 @@ use crate::{
     observation::{ChainFact, MAX_FACTS, Observation, Observed, ObservedBy},
     reconciliation::{DifferenceKind, Gap, ReconciliationEvent},
     statement,
-    transfer::{Attempts, Transfer},
+    transfer::{Attempts, Transfer, TransferRequest},
 };
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
@@ -165,6 +165,13 @@ fn required(state: &State, fact: ChainFact) -> Option<u8> {
         let holding = state.holding(wallet).ok()?;
         Some(policy.observers_of_wallet(wallet, holding, asset))
     };
+    // A false outcome of an internal transfer leaves a surplus in one of its two wallets, which a quorum could credit.
+    let for_transfer = |request: &TransferRequest| {
+        let intent = &request.intent;
+        let receiver = request.internal.as_ref().map(|internal| internal.to);
+        let wallets = receiver.into_iter().chain([intent.wallet]);
+        wallets.filter_map(|wallet| for_wallet(wallet, intent.asset)).max()
+    };
     match fact {
         // Observers look at the transactions of a batch once for all members.
         ChainFact::Paid(id) | ChainFact::Unpaid { transfer: id, .. }
@@ -185,15 +192,9 @@ fn required(state: &State, fact: ChainFact) -> Option<u8> {
         }
         ChainFact::Paid(id) => {
             let Transfer::Confirmed(payment) = state.transfers.get(&id)? else { return None };
-            let intent = &payment.attempts.request.intent;
-            for_wallet(intent.wallet, intent.asset)
+            for_transfer(&payment.attempts.request)
         }
-        ChainFact::Unpaid { .. } => {
-            let request = &unpaid_attempts(state, fact)?.request;
-            // An internal move that is made twice pays nobody.
-            for_wallet(request.intent.wallet, request.intent.asset)
-                .filter(|_| request.internal.is_none())
-        }
+        ChainFact::Unpaid { .. } => for_transfer(&unpaid_attempts(state, fact)?.request),
         ChainFact::Reserve { epoch, wallet } => {
             let reserve = state.reserves.current(epoch).ok()?.wallets.get(&wallet)?;
             let highest = reserve.assets.iter().filter_map(|held| for_wallet(wallet, held.asset));

@@ -8,7 +8,9 @@ use crate::{
     book::*,
     commands::*,
     names::*,
+    observers::with_observers_in,
     policy::enact,
+    stuck,
     tiers::{WALLET, institution, wallet},
     tokens::{admit, usdc},
 };
@@ -20,7 +22,7 @@ use strongroom_domain::{
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol, Quarantined},
     policy::{Cleared, Demand, PolicyRule, Scope, Upkeep, WalletCeiling},
-    transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested},
+    transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested, ReturnPurpose},
     wallet::{AddressDerived, Coin, Tier},
 };
 use uuid::Uuid;
@@ -130,6 +132,21 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
     assert_eq!(arrived.outpoint.vout, 1);
     // A stolen server that goes on can't empty the wallet.
     book.refused(Command::RequestMove(excess(&book, 2, 100_000, 1)), Rule::InternalMove);
+}
+
+/// A false cancellation would leave a surplus in the cold wallet.
+#[test]
+fn the_observers_of_the_receiving_wallet_must_see_a_cancellation() {
+    let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
+    let mut book = with_observers_in(book_with_ceiling([1_000_000, 600_000, 0]), cold_only);
+    let excess = excess(&book, 1, 1_000_000, 2);
+    let spends = Spends::Utxos(excess.internal.utxos.clone());
+    book.put(Command::RequestMove(excess)).unwrap();
+    let attempt = attempt_of(LTC_WALLET, 1);
+    book.put(Command::AuthoriseAttempt { transfer: transfer(1), attempt, spends }).unwrap();
+    book.put(stuck::authorise_return(&book, 1, 2, ReturnPurpose::Cancellation, 900)).unwrap();
+    book.put(stuck::sign(1, 2)).unwrap();
+    book.refused(stuck::cancelled(1, 2, 800, Vec::new()), Rule::ObserversMissing);
 }
 
 /// Each of the two moves alone would leave enough.

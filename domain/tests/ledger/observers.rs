@@ -71,7 +71,7 @@ pub(crate) fn with_observers(book: Book) -> Book {
 }
 
 /// Enrols three observers, and demands two of them in this scope. Compliance officers can stand in for them.
-fn with_observers_in(mut book: Book, scope: Scope) -> Book {
+pub(crate) fn with_observers_in(mut book: Book, scope: Scope) -> Book {
     for (number, observer) in [(0xd1, FIRST), (0xd2, SECOND), (0xd3, THIRD)] {
         change(&mut book, number, PeopleChange::EnrolMachine(machine(observer, &[Role::Observer])));
     }

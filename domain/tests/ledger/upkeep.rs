@@ -3,7 +3,12 @@
 //! fee. So the institution's gas account first sends some there.
 
 use crate::{
-    book::*, commands::*, forgetting::forget, names::*, observers::with_observers, policy::enact,
+    book::*,
+    commands::*,
+    forgetting::forget,
+    names::*,
+    observers::{FIRST, SECOND, agree, with_observers},
+    policy::enact,
     tokens,
 };
 use strongroom_domain::transfer::{ReturnAuthorised, ReturnPurpose};
@@ -12,6 +17,7 @@ use strongroom_domain::{
     Network, ProposalId, Rule, Spends, TransferId, WalletId,
     deposit::DepositSeen,
     key::{CeremonyPlan, Protocol},
+    observation::ChainFact,
     policy::Upkeep,
     transfer::{AttemptAuthorised, Confirmed, Move, MoveRequested},
     wallet::{AddressDerived, ChainAccount, Tier},
@@ -113,8 +119,14 @@ fn gas(transfer: TransferId, amount: u128, fee_cap: u128) -> MoveRequested {
 /// Carries out a move, whose transaction gets the number `n`. The network takes 500.
 fn carry_out(book: &mut Book, n: u8, requested: MoveRequested) {
     let transfer = requested.intent.transfer;
-    let from = requested.internal.from;
     let paid = requested.intent.amount_after_fee(Amount::new(500)).unwrap();
+    sign_and_broadcast(book, n, requested);
+    book.put(confirmed(transfer, n, paid)).unwrap();
+}
+
+fn sign_and_broadcast(book: &mut Book, n: u8, requested: MoveRequested) {
+    let transfer = requested.intent.transfer;
+    let from = requested.internal.from;
     book.put(Command::RequestMove(requested)).unwrap();
     let signers = vec![signer(1), signer(3)];
     let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
@@ -124,7 +136,6 @@ fn carry_out(book: &mut Book, n: u8, requested: MoveRequested) {
     let Command::RecordSigned { signed, .. } = signed(n, 1) else { unreachable!() };
     book.put(Command::RecordSigned { transfer, signed }).unwrap();
     book.put(Command::RecordBroadcast { transfer, attempt: 1 }).unwrap();
-    book.put(confirmed(transfer, n, paid)).unwrap();
 }
 
 fn confirmed(transfer: TransferId, n: u8, paid: Amount) -> Command {
@@ -392,19 +403,14 @@ fn small_utxos_are_joined_into_one_change_output() {
     assert_eq!(total(&book, LTC_ACCOUNT), 1_799_500);
 }
 
-/// A move that is made twice pays nobody.
+/// If it succeeded after all, its destination has a real surplus, which observers would attest and a quorum credit.
 #[test]
-fn observers_are_not_asked_about_a_failed_move() {
-    let mut unobserved = ready();
-    coins(&mut unobserved, 2, 50_000);
-    let mut book = with_observers(unobserved);
-    let transfer = transfer(1);
-    book.put(Command::RequestMove(requested(transfer, ETH, 50_000, 1_000))).unwrap();
-    let signers = vec![signer(1), signer(3)];
-    let attempt = AttemptAuthorised { key: KEY, signers, ..attempt_of(WALLET, 1) };
-    let spends = Spends::AccountNonce(at(&book, CLIENT_AT).lowest_nonce());
-    book.put(Command::AuthoriseAttempt { transfer, attempt, spends }).unwrap();
-    book.put(signed(1, 1)).unwrap();
+fn an_internal_transfer_fails_only_with_observers() {
+    let mut book = ready();
+    coins(&mut book, 2, 50_000);
+    let mut book = with_observers(book);
+    sign_and_broadcast(&mut book, 1, requested(transfer(1), ETH, 50_000, 1_000));
+    book.refused(fail_on_chain(1, 1), Rule::ObserversMissing);
+    agree(&mut book, ChainFact::Unpaid { transfer: transfer(1), attempt: 1 }, &[FIRST, SECOND]);
     book.put(fail_on_chain(1, 1)).unwrap();
-    assert_eq!(book.state.transfers[&transfer].name(), "failed");
 }

@@ -21,7 +21,7 @@ pub struct Policy {
 
 impl Policy {
     /// The current charter's policy: more than half of the enrolled signers and outside witnesses
-    /// must have cosigned. So any two checkpoints have a witness in common, and an honest one cosigns only
+    /// must have cosigned, including a signer. So any two checkpoints have a witness in common, and an honest one cosigns only
     /// one history of the log. Each key has its own number in addition.
     pub fn of(charter: &CharterInForce) -> Result<Self, String> {
         let log = charter.log_verifier().map_err(|refusal| refusal.reason)?;
@@ -30,7 +30,7 @@ impl Policy {
             origin: charter.origin(),
             first_origin: format!("strongroom/{}", charter.log),
             resumptions: charter.resumptions,
-            needed: charter.cosignatures(1),
+            needed: charter.receipt_cosignatures(),
             log,
             witnesses,
         })

@@ -131,11 +131,23 @@ impl CharterInForce {
         self.witnesses().saturating_add(overlap.into()).div_ceil(2)
     }
 
+    /// How many cosignatures a published checkpoint needs, and so every receipt: more than half of the witnesses, and
+    /// more than there are outside ones.
+    ///
+    /// Outside witnesses only check that the log grows, so at least one cosigner must be a signer, which has checked
+    /// every entry. A log without connected signers can't offer that.
+    pub fn receipt_cosignatures(&self) -> usize {
+        let majority = self.cosignatures(1);
+        let with_signer = self.witnessing.outside.len().saturating_add(1);
+        if self.connected().next().is_some() { majority.max(with_signer) } else { majority }
+    }
+
     /// For every threshold that the connected signers could meet, the lowest first.
     pub fn cosignatures_by_threshold(&self) -> Vec<Cosignatures> {
         let thresholds = (1..=u16::MAX).take(self.connected().count());
         let cosignatures = |threshold| {
-            let needed = self.cosignatures(threshold);
+            // The server passes only published checkpoints on to signers.
+            let needed = self.cosignatures(threshold).max(self.receipt_cosignatures());
             Cosignatures { threshold, needed, spare: self.witnesses().saturating_sub(needed) }
         };
         thresholds.map(cosignatures).collect()
@@ -150,9 +162,19 @@ impl CharterInForce {
         verifier.or_else(|error| invalid(format!("{origin}: {error}")))
     }
 
-    /// Whose signatures make a checkpoint count: the log's, and those of more than half of the
+    /// Whose signatures a published checkpoint needs: the log's, and those of [`Self::receipt_cosignatures`]
     /// witnesses. Most keys need more ([`Self::cosignatures`]).
     pub fn witness_policy(&self) -> Result<WitnessPolicy, Refusal> {
+        self.policy_with(self.receipt_cosignatures())
+    }
+
+    /// Like [`Self::witness_policy`], but any majority of the witnesses is enough. It is for signers, which check
+    /// every entry themselves and must notice a fork whoever cosigned it.
+    pub fn majority_policy(&self) -> Result<WitnessPolicy, Refusal> {
+        self.policy_with(self.cosignatures(1))
+    }
+
+    fn policy_with(&self, cosignatures: usize) -> Result<WitnessPolicy, Refusal> {
         let mut keys = Vec::new();
         for signer in self.signers.values() {
             if let Some(key) = signer.witness_key() {
@@ -163,7 +185,7 @@ impl CharterInForce {
         for outside in &self.witnessing.outside {
             keys.push(verifier_key(&outside.name, outside.algorithm, &outside.key)?);
         }
-        let policy = WitnessPolicy::majority(self.log_verifier()?, keys, self.cosignatures(1));
+        let policy = WitnessPolicy::majority(self.log_verifier()?, keys, cosignatures);
         policy.or_else(|error| invalid(error.to_string()))
     }
 

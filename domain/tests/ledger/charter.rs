@@ -144,6 +144,19 @@ fn two_histories_count_only_if_enough_signers_are_malicious() {
     assert_eq!(charter_with(3, 1).cosignatures(2), 3);
 }
 
+/// Outside witnesses check no rules, so their cosignatures alone don't show that an entry is valid.
+#[test]
+fn outside_witnesses_alone_cannot_back_a_receipt() {
+    // Connected signers, outside witnesses, and the cosignatures that a receipt needs.
+    for (signers, outside, needed) in [(1, 2, 3), (2, 2, 3), (3, 0, 2), (4, 2, 4)] {
+        let mut charter = charter();
+        charter.signers.truncate(signers);
+        charter.witnessing.outside.truncate(outside);
+        let policy = CharterInForce::from(&charter).witness_policy().unwrap().to_string();
+        assert!(policy.contains(&format!("group witnesses {needed} ")), "{signers} + {outside}");
+    }
+}
+
 #[test]
 fn a_log_has_witnesses_but_no_more_than_a_note_has_room_for() {
     let crowd = changed(|c| {

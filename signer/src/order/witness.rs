@@ -64,7 +64,7 @@ impl Signer {
     pub(super) fn cover(&self, checkpoint: &str) -> Result<Reply, OrderError> {
         let note = note(checkpoint)?;
         let mut follower = self.follower_mut();
-        let policy = current_charter(&follower)?.witness_policy().map_err(unusable)?;
+        let policy = current_charter(&follower)?.majority_policy().map_err(unusable)?;
         let witnessed = policy
             .witnessed_checkpoint(&note)
             .map_err(|error| Refusal::new(Rule::SignerCheckpoint, error.to_string()))?;

@@ -74,7 +74,7 @@ async fn every_receipt_can_be_verified_with_nothing_but_the_policy() {
         let payload = Payload::parse(event["payload"].as_str().unwrap().as_bytes()).unwrap();
         assert_eq!(checked.elements(), payload.elements());
         assert!(checked.is_whole());
-        assert!(checked.checkpoint().cosigners().len() >= 3);
+        assert!(checked.checkpoint().cosigners().len() >= 4);
         // The first event can be shown without the others.
         let told = server.raw(&format!("/api/v1/receipts/{position}?event=1"), Some(&bob)).await;
         let receipt: Receipt = told.text().parse().unwrap();

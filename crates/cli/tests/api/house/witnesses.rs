@@ -1,5 +1,6 @@
 //! Outside witnesses with real keys behind a small HTTP server in the test's process. The charter
-//! names three of them, and two signers that never run. So three of five must cosign.
+//! names three of them, and two signers that never run. Every checkpoint needs a signer's cosignature, so a fourth
+//! witness here has the first signer's name and key.
 
 use std::{
     fmt::Write as _,
@@ -12,6 +13,8 @@ use strongroom_ledger::{
 };
 use tokio::{net::TcpListener, sync::oneshot};
 
+use super::founding::SIGNERS;
+
 const NAMES: [&str; 3] = ["one.example", "two.example", "three.example"];
 
 /// The third one signs by ML-DSA-44.
@@ -23,6 +26,12 @@ fn key(number: usize) -> WitnessKey {
     } else {
         WitnessKey::ed25519(name, &seed).unwrap()
     }
+}
+
+/// The key with which the first signer cosigns, as in its `enrolment.json`.
+fn signer_key(log: &LogVerifier) -> WitnessKey {
+    let name = KeyName::new(&format!("{}/signer/{}", log.origin(), SIGNERS[0])).unwrap();
+    WitnessKey::ed25519(name, &[150; 32]).unwrap()
 }
 
 /// Their part of the charter's specification.
@@ -40,7 +49,7 @@ pub(super) fn specification() -> String {
     text
 }
 
-/// The three running witnesses.
+/// The running witnesses.
 pub(crate) struct Witnesses {
     addresses: Vec<String>,
     trees: Vec<Arc<Remembered>>,
@@ -48,7 +57,7 @@ pub(crate) struct Witnesses {
 }
 
 struct Remembered {
-    number: usize,
+    key: WitnessKey,
     log: LogVerifier,
     last: Mutex<Option<TreeHead>>,
 }
@@ -59,9 +68,8 @@ impl Witnesses {
         let mut addresses = Vec::new();
         let mut trees = Vec::new();
         let mut stops = Vec::new();
-        for number in 0..NAMES.len() {
-            let remembered =
-                Arc::new(Remembered { number, log: log.clone(), last: Mutex::default() });
+        for key in (0..NAMES.len()).map(key).chain([signer_key(&log)]) {
+            let remembered = Arc::new(Remembered { key, log: log.clone(), last: Mutex::default() });
             let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
             addresses.push(format!("http://{}/log", listener.local_addr().unwrap()));
             let router = Router::new().route("/log/add-checkpoint", post(add));
@@ -80,7 +88,8 @@ impl Witnesses {
     /// Their part of the server's configuration.
     pub(crate) fn configuration(&self) -> String {
         let mut text = String::new();
-        for (name, url) in NAMES.iter().zip(&self.addresses) {
+        for (witness, url) in self.trees.iter().zip(&self.addresses) {
+            let name = witness.key.verifier().name();
             let _ = write!(text, "[[witnesses]]\nname = \"{name}\"\nurl = \"{url}\"\n");
         }
         text
@@ -110,7 +119,7 @@ async fn add(State(witness): State<Arc<Remembered>>, body: String) -> impl IntoR
         Ok(accepted) => {
             *last = Some(accepted.head());
             let at = Timestamp::from_micros(1_800_000_000_000_000);
-            let line = key(witness.number).cosign(&accepted, at).unwrap().to_string();
+            let line = witness.key.cosign(&accepted, at).unwrap().to_string();
             (StatusCode::OK, [("content-type", "text/plain")], line)
         }
         Err(refusal) => {

@@ -4,16 +4,16 @@
 //!
 //! A transfer can have several attempts. So it isn't enough that each makes the approved payment: at
 //! most one of them may ever take effect, and what failed ones may have cost counts towards the fee
-//! cap. [`check_entry`] and [`check_end`] verify what the server reports in the log afterwards.
+//! cap. [`check_content`] verifies what the server reports in the log afterwards.
 
 use crate::{
     Context, Decoded, Exclusion, Payment, SignedTx, SigningPayload, TransactionError,
-    check_ownership, family, plan::all_attempts, reserves::check_reserve,
+    check_ownership, family, key_address, plan::all_attempts, reserves::check_reserve,
 };
 use std::collections::BTreeMap;
 use strongroom_domain::{
-    AddressPath, Amount, Command, Event, Recorded, RecordedEvent, Refusal, Rule, State, Stream,
-    Timestamp, TransferId,
+    AddressPath, Aggregate as _, Amount, Command, Event, Refusal, Rule, State, Stream, Timestamp,
+    TransferId,
     audit::Authorised,
     cancellation_cap,
     clearance::ClearanceEvent,
@@ -300,40 +300,49 @@ pub fn check(context: &TransferContext<'_>, now: Timestamp) -> Result<Checked, R
     Ok(Checked { sign: decoded.sign, exclusion })
 }
 
-/// Checks the keys and signatures in an entry. A wallet's address must be one that its key gives,
-/// otherwise a payment to a stranger could count as a client's deposit. A signed transaction must be
-/// what its attempt is for. Also checks proofs that clients control addresses, and a wallet's signature
-/// in a proof of reserves. `state_after` includes the entry: no event hides what an earlier one
-/// of the same entry needs here.
-pub fn check_entry(state_after: &State, recorded: &Recorded) -> Result<(), Refusal> {
-    recorded.each().try_for_each(|recorded_event| check_event(state_after, recorded_event))
+/// Checks the addresses, transactions and signatures in an entry, which the rules in `domain` can't read. `state` is
+/// the state before the entry, so that the server can refuse one without having to undo it.
+///
+/// A wallet's address must be one that its key gives, otherwise a payment to a stranger could count as a client's
+/// deposit. A signed transaction must be what its attempt is for. Also checks how a transfer ends, proofs that clients
+/// control addresses, and a wallet's signature in a proof of reserves.
+pub fn check_content(
+    state: &State,
+    command: &Command,
+    events: &[(Stream, Event)],
+    time: Timestamp,
+) -> Result<(), Refusal> {
+    check_end(state, command, time)?;
+    events.iter().try_for_each(|(stream, event)| check_event(state, *stream, event, time))
 }
 
-fn check_event(state_after: &State, recorded_event: RecordedEvent<'_>) -> Result<(), Refusal> {
+fn check_event(
+    state: &State,
+    stream: Stream,
+    event: &Event,
+    time: Timestamp,
+) -> Result<(), Refusal> {
     if let (Stream::Wallet(id), Event::Wallet(WalletEvent::AddressDerived(derived))) =
-        (recorded_event.stream, recorded_event.event)
+        (stream, event)
     {
-        let wallet = Context::of(state_after, id)?;
+        let Context { holding, key, .. } = Context::of(state, id)?;
         // A signer that was built without this family must say so, and not blame the address.
-        family(wallet.holding.network).map_err(mismatch)?;
-        let path = wallet.path_of(&derived.address);
-        return path.map(drop).ok_or_else(|| {
-            let reason =
-                format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
-            Refusal::new(Rule::SignerAddress, reason)
-        });
+        family(holding.network).map_err(mismatch)?;
+        let expected = key_address(key, holding.network, derived.path);
+        if expected.is_ok_and(|expected| expected == derived.address) {
+            return Ok(());
+        }
+        let reason =
+            format!("the wallet's key doesn't give {} at {}", derived.address, derived.path);
+        return Err(Refusal::new(Rule::SignerAddress, reason));
     }
-    if let Event::Clearance(ClearanceEvent::Answered(answered)) = recorded_event.event {
+    if let Event::Clearance(ClearanceEvent::Answered(answered)) = event {
         return check_ownership(answered);
     }
-    if let Event::Reserves(ReservesEvent::Proven(proven)) = recorded_event.event {
-        return check_reserve(state_after, proven);
+    if let Event::Reserves(ReservesEvent::Proven(proven)) = event {
+        return check_reserve(state, proven);
     }
-    let (Stream::Transfer(id), Event::Transfer(event)) =
-        (recorded_event.stream, recorded_event.event)
-    else {
-        return Ok(());
-    };
+    let (Stream::Transfer(id), Event::Transfer(event)) = (stream, event) else { return Ok(()) };
     let attempt = if let TransferEvent::AttemptSigned(signed) = event {
         signed.attempt
     } else if let TransferEvent::AttemptFound(discovered) = event {
@@ -342,28 +351,29 @@ fn check_event(state_after: &State, recorded_event: RecordedEvent<'_>) -> Result
         return Ok(());
     };
     // A member's event is a copy of its batch's, which is in the same entry and has the transaction.
-    if state_after.transfers.get(&id).and_then(Transfer::batch).is_some() {
+    if state.transfers.get(&id).and_then(Transfer::batch).is_some() {
         return Ok(());
     }
-    check_attempt(&TransferContext::of(state_after, id)?, attempt, recorded_event.time).map_err(
-        |refusal| {
-            let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);
-            Refusal::new(refusal.rule, reason)
-        },
-    )
+    let mut signed = state.transfers.get(&id).cloned().unwrap_or_default();
+    signed.evolve(event, time).map_err(mismatch)?;
+    let Some(attempts) = signed.attempts() else { return signed.not_now() };
+    let context = TransferContext { attempts, ..TransferContext::of(state, id)? };
+    check_attempt(&context, attempt, time).map_err(|refusal| {
+        let reason = format!("the signed transaction of attempt {attempt}: {}", refusal.reason);
+        Refusal::new(refusal.rule, reason)
+    })
 }
 
 /// Checks a command that ends a transfer: its transactions have expired, or one of them is final. Then the
 /// command's change must be what that transaction returns to the wallet, an internal move must arrive where the
-/// command says, and on networks where payees give a proof of the payment, there must be one. `state_before` is the
-/// state without the entry.
-pub fn check_end(state_before: &State, recorded: &Recorded) -> Result<(), Refusal> {
-    if let Command::LapseTransfer { transfer, .. } = &recorded.command {
-        check_lapsed(&TransferContext::of(state_before, *transfer)?, recorded.time)
-    } else if let Command::AbandonTransfer { transfer, abandoned, change } = &recorded.command {
-        check_change(&TransferContext::of(state_before, *transfer)?, abandoned.attempt, change)
-    } else if let Command::ConfirmTransfer { transfer, confirmed, change } = &recorded.command {
-        let context = TransferContext::of(state_before, *transfer)?;
+/// command says, and on networks where payees give a proof of the payment, there must be one.
+fn check_end(state: &State, command: &Command, time: Timestamp) -> Result<(), Refusal> {
+    if let Command::LapseTransfer { transfer, .. } = command {
+        check_lapsed(&TransferContext::of(state, *transfer)?, time)
+    } else if let Command::AbandonTransfer { transfer, abandoned, change } = command {
+        check_change(&TransferContext::of(state, *transfer)?, abandoned.attempt, change)
+    } else if let Command::ConfirmTransfer { transfer, confirmed, change } = command {
+        let context = TransferContext::of(state, *transfer)?;
         if let Some(payment) = context.attempts.complete.get(&confirmed.attempt) {
             let family = family(context.wallet.holding.network).map_err(mismatch)?;
             family.check_proof(&payment.authorised.unsigned, &confirmed.block).map_err(mismatch)?;

@@ -29,6 +29,7 @@
 //! - [`Family`]: what each chain family can do. [`FAMILIES`] lists them
 //! - [`Payer`], [`Quote`] and [`Planned`]: how a transaction is planned
 //! - [`check()`]: decides whether a transaction may be signed
+//! - [`admit`] and [`accept`]: decide whether an entry may be in the log
 //! - [`bitcoin`], [`ethereum`] and the other families: their formats
 //! - [`threshold`] and [`frost`]: public data of keys that several signers share
 
@@ -41,6 +42,7 @@ mod cache;
 pub mod cardano;
 mod check;
 pub mod ed25519;
+mod entry;
 pub mod ethereum;
 mod exclusion;
 mod family;
@@ -66,7 +68,8 @@ pub use address::{
     AddressError, KeyError, Payable, address_of, least_payment, parse_address,
     parse_listed_address, parse_token, payable,
 };
-pub use check::{Checked, TransferContext, check, check_end, check_entry};
+pub use check::{Checked, TransferContext, check, check_content};
+pub use entry::{accept, admit};
 pub use exclusion::Exclusion;
 pub use family::{
     Context, Decoded, FAMILIES, Family, Payment, Sender, SignedTx, TransactionError, family,

@@ -9,7 +9,7 @@ use strongroom_domain::{
     reserves::Proven, statement,
 };
 
-/// Verifies the signature of a wallet's key for the open epoch. `state` is the log's state after
+/// Verifies the signature of a wallet's key for the open epoch. `state` is the log's state before
 /// `proven`.
 pub(crate) fn check_reserve(state: &State, proven: &Proven) -> Result<(), Refusal> {
     let checked = signature_request(state, proven.wallet).and_then(|(sender, text)| {

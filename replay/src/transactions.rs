@@ -1,5 +1,5 @@
-//! Checks addresses, keys and transactions in the log by their contents, without asking a node. The rules
-//! in `domain` don't look into them.
+//! Checks that go beyond what makes an entry valid (`chains::accept`). Signers follow a log with an invalid proof,
+//! backup or unsigned transaction, and refuse only to act on it. An auditor must still learn of it.
 
 use crate::finding::{Fault, Finding};
 use std::fmt::Display;
@@ -65,8 +65,7 @@ pub(crate) fn check(after: &State, recorded_event: RecordedEvent<'_>) -> Result<
     checked.map_err(|wrong| violation(recorded_event.head.position, wrong))
 }
 
-/// The finding for an entry that signers would refuse.
-pub(crate) fn violation(position: Position, reason: impl Display) -> Finding {
+fn violation(position: Position, reason: impl Display) -> Finding {
     Finding::at(Fault::Violation, position, format!("entry {position} is wrong: {reason}"))
 }
 

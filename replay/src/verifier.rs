@@ -16,7 +16,7 @@ use crate::{
 use serde::Serialize;
 use std::{collections::BTreeMap, num::NonZeroUsize};
 use strongroom_domain::{
-    Asset, Event, Recorded, Refusal, State, Tokens, audit::Audited, charter::CharterInForce,
+    Asset, Event, Recorded, State, Tokens, audit::Audited, charter::CharterInForce,
     signer::SignerEvent,
 };
 use strongroom_ledger::{Digest, EntryRef, Head, TreeHead, export::Pair};
@@ -98,24 +98,20 @@ impl Verifier {
             Some(Err(error)) => return Err(error.clone().into()),
             None => return Err(Finding::of(Fault::Unreadable, "the entry was not decoded")),
         };
-        let refused =
-            |refusal: Refusal| transactions::violation(recorded.head.position, refusal.reason);
-        // This needs the state before the entry, because an ended transfer has no current attempt any more.
-        strongroom_chains::check_end(self.audited.state(), recorded).map_err(refused)?;
         let mut checked = Ok(());
         let mut event_signatures = Vec::new();
-        let extended = self.audited.extend_each(recorded, |state, recorded_event| {
-            if checked.is_ok() {
-                let booked = self.books.book_and_check(state, recorded_event);
-                checked = booked.and_then(|()| transactions::check(state, recorded_event));
-                event_signatures.extend(transactions::signatures(state, recorded_event));
-            }
-        });
+        let extended =
+            strongroom_chains::accept(&mut self.audited, recorded, |state, recorded_event| {
+                if checked.is_ok() {
+                    let booked = self.books.book_and_check(state, recorded_event);
+                    checked = booked.and_then(|()| transactions::check(state, recorded_event));
+                    event_signatures.extend(transactions::signatures(state, recorded_event));
+                }
+            });
         // Nothing was checked if a rule forbids the entry, so this is the first fault.
         checked?;
         extended?;
         self.books.check_clearing(recorded.head.position.get())?;
-        strongroom_chains::check_entry(self.audited.state(), recorded).map_err(refused)?;
         for EventSignatures { key, network, signatures } in event_signatures {
             self.nonces.add(key, network, &signatures, recorded.head.position.get())?;
         }

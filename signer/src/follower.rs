@@ -8,9 +8,10 @@
 use std::{fs::File, io::BufReader, path::Path};
 
 use serde::{Deserialize, Serialize};
+use strongroom_chains::accept;
 use strongroom_domain::{
-    Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, SignerId, Stream, Timestamp,
-    TransferId, Unreadable,
+    Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, SignerId, State, Stream,
+    Timestamp, TransferId, Unreadable,
     audit::{Audited, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
     protocol::{LogEntry, SignedHead},
@@ -158,11 +159,9 @@ impl Follower {
                 check_resumption(&recorded, resumed.as_ref())
                     .map_err(|refusal| refusal.to_string())?;
                 // The addresses and transactions up to the acknowledged entry were checked earlier.
-                let applied = if entry.position > acknowledged.position {
-                    replayed.check_and_apply(&recorded, pinned.signer, now)
-                } else {
-                    replayed.apply(&recorded, pinned.signer, now)
-                };
+                let is_new = entry.position > acknowledged.position;
+                let trust = if is_new { Trust::Nothing } else { Trust::Content };
+                let applied = replayed.apply(&recorded, trust, pinned.signer, now);
                 applied.map_err(|violation| violation.to_string())?;
             }
             // The copy must have the same entries as when this signer cosigned them.
@@ -307,7 +306,7 @@ impl Follower {
     /// Applies a verified entry. If it breaks a rule, this signer stops following the log, because the
     /// state may contain a part of the entry.
     fn apply(&mut self, recorded: &Recorded, arrived_at: Timestamp) -> Result<(), FollowError> {
-        let applied = self.replayed.check_and_apply(recorded, self.pinned.signer, arrived_at);
+        let applied = self.replayed.apply(recorded, Trust::Nothing, self.pinned.signer, arrived_at);
         if let Err(violation) = applied {
             return Err(self.halt(violation.to_string()));
         }
@@ -430,36 +429,32 @@ impl Follower {
     }
 }
 
+/// What a signer needn't verify about an entry.
+#[derive(Clone, Copy)]
+enum Trust {
+    Nothing,
+    /// Its addresses, transactions and signatures, because this signer accepted the entry before it restarted.
+    Content,
+}
+
 impl Replayed {
-    /// Applies an entry, if the rules allow it.
+    /// Applies an entry, if it is valid.
     fn apply(
         &mut self,
         recorded: &Recorded,
+        trust: Trust,
         this_signer: SignerId,
         arrived_at: Timestamp,
     ) -> Result<(), Violation> {
         let Self { audited, evidence, arrivals } = self;
-        audited.extend_each(recorded, |state, event| {
+        let note = |state: &State, event: RecordedEvent<'_>| {
             evidence.note(event, state);
             arrivals.note(event, state, this_signer, arrived_at);
-        })
-    }
-
-    /// Like [`Self::apply`], but also verifies what the entry says about addresses, signatures, change and
-    /// expired transactions. Otherwise the server could credit a client with payments to a thief, have a
-    /// payment made twice, or count a wallet as reserves although its key is lost.
-    fn check_and_apply(
-        &mut self,
-        recorded: &Recorded,
-        this_signer: SignerId,
-        arrived_at: Timestamp,
-    ) -> Result<(), Violation> {
-        let position = recorded.head.position;
-        let unlawful = |refusal| Violation::Unlawful { position, refusal };
-        // Needs the transfer as it was before the entry that ends it.
-        strongroom_chains::check_end(self.audited.state(), recorded).map_err(unlawful)?;
-        self.apply(recorded, this_signer, arrived_at)?;
-        strongroom_chains::check_entry(self.audited.state(), recorded).map_err(unlawful)
+        };
+        match trust {
+            Trust::Nothing => accept(audited, recorded, note),
+            Trust::Content => audited.extend_each(recorded, |_, _, _, _| Ok(()), note),
+        }
     }
 }
 
@@ -482,7 +477,7 @@ pub fn read_copy(directory: &Path, pinned: &Pinned) -> Result<Audited, Failure> 
         let entry = chain.extend(&entry, &payload)?;
         let recorded = read(&entry, &payload, chain.head().leaf)?;
         check_founding(&recorded, pinned)?;
-        audited.extend(&recorded)?;
+        accept(&mut audited, &recorded, |_, _| ())?;
     }
     Ok(audited)
 }

@@ -94,7 +94,8 @@ fn check_certificate(
     let mut first = None;
     LogCopy::open(copy, acknowledged, |entry, leaf, payload| {
         let recorded = read(entry, payload, leaf).map_err(|error| error.reason)?;
-        audited.extend(&recorded).map_err(|violation| violation.to_string())?;
+        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())
+            .map_err(|violation| violation.to_string())?;
         first.get_or_insert(recorded.head.leaf);
         if recorded.head == resumption.from {
             content.charter = audited.state().charter.in_force().ok().cloned();

@@ -479,7 +479,6 @@ impl<W: Write> Log<W> {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_chains::{check_end, check_entry};
     use strongroom_domain::audit::Audited;
     use strongroom_ledger::{
         Chain,
@@ -505,9 +504,7 @@ mod tests {
             let Pair { entry, payload } = pair.unwrap();
             let parsed = chain.extend(&entry, &payload).unwrap();
             let recorded = Recorded::read(&parsed, leaf_hash(&entry), &payload).unwrap();
-            check_end(audited.state(), &recorded).unwrap();
-            audited.extend(&recorded).unwrap();
-            check_entry(audited.state(), &recorded).unwrap();
+            strongroom_chains::accept(&mut audited, &recorded, |_, _| ()).unwrap();
             if let Command::ProveKey { key, proven } = &recorded.command {
                 spend_proof::check_proven(audited.state(), *key, proven).unwrap();
             }

@@ -73,6 +73,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "server",
         &[
             "api",
+            "chains",
             "commands",
             "domain",
             "ledger",

@@ -5,7 +5,6 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_chains::check_ownership;
 use strongroom_commands::{deposits::Blocks, reconciliation::LastComparison, worker::Job as _};
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
@@ -143,7 +142,6 @@ impl Application {
     /// Records an answer. The rules in `domain` check that the compliance server has signed it.
     async fn answer_check(self, call: Call<AnswerCheck>) -> Result<views::CheckAnswered, Failure> {
         let AnswerCheck { answered } = call.request;
-        check_ownership(&answered)?;
         let response = json!({
             "about": answered.about.to_string(), "check": answered.check,
             "answer": answered.answer.name(),

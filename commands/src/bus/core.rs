@@ -4,9 +4,7 @@
 use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request, Snapshot};
 use crate::LogClock;
 use std::{collections::HashSet, io};
-use strongroom_domain::{
-    Actor, Command, Event, Recorded, Refusal, Rule, State, Stream, Timestamp, decide,
-};
+use strongroom_domain::{Actor, Command, Event, Recorded, Refusal, Rule, State, Stream, Timestamp};
 use strongroom_ledger::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;
@@ -102,7 +100,7 @@ impl Core {
         let Request { command, actor, idempotency, subject } = request;
         let now = self.now();
         let mut outcome = Outcome { subject, events: Vec::new(), refusal: None, position: None };
-        let decided = decide(&self.state, command.clone(), now);
+        let decided = strongroom_chains::admit(&self.state, &command, now);
         let events = decided.unwrap_or_else(|refusal| {
             outcome.refusal = Some(refusal);
             Vec::new()
@@ -158,11 +156,18 @@ impl Core {
         let position = position.ok_or_else(|| self.stop("the log is full".to_owned()))?;
         let actor = actor.to_string();
         let entry = EntryRef { position, time, actor: &actor, payload_root, prev: last.leaf };
-        let entry = entry.encode().map_err(|error| self.stop(error.to_string()))?;
-        let head = Head { position, leaf: leaf_hash(&entry) };
-        let evolved = self.state.evolve(&Recorded { head, time, command, events });
+        let bytes = entry.encode().map_err(|error| self.stop(error.to_string()))?;
+        let head = Head { position, leaf: leaf_hash(&bytes) };
+        let recorded = Recorded { head, time, command, events };
+        // Signers see only the bytes. A value that doesn't survive its own encoding would stop them for good.
+        if Recorded::read(&entry, head.leaf, &payload).as_ref() != Ok(&recorded) {
+            let reason =
+                "its entry would not decode to the same command and events: check its values";
+            return Err(Refusal::new(Rule::LogUnlawful, reason).into());
+        }
+        let evolved = self.state.evolve(&recorded);
         evolved.map_err(|error| self.stop(format!("a decision can't be applied: {error}")))?;
-        Ok(Pair { entry, payload })
+        Ok(Pair { entry: bytes, payload })
     }
 
     /// Stops the bus until the server is restarted.

@@ -131,6 +131,23 @@ async fn a_refusal_leaves_nothing_behind() {
     assert_eq!(institution.bus.read(Clone::clone), before);
 }
 
+/// The rules in `domain` allow the entry, but it would stop every signer for good.
+#[tokio::test]
+async fn an_address_that_signers_would_refuse_is_not_committed() {
+    let institution = Institution::with_funds(memory(), 1000).await;
+    let before = institution.bus.read(Clone::clone);
+    let derived = strongroom_domain::wallet::AddressDerived {
+        address: "rltc1qstranger".parse().unwrap(),
+        path: strongroom_domain::AddressPath::deposit(1),
+        account: Some(institution.account),
+    };
+    let derive = Command::DeriveAddress { wallet: institution.wallet, derived };
+    let refused = institution.bus.record(derive).await.unwrap_err();
+    assert_eq!(refused_by(&refused), "signer-address");
+    assert_eq!(institution.bus.read(Clone::clone), before);
+    assert_replays(&institution).await;
+}
+
 /// Otherwise it would wait for itself forever, and everybody else for it.
 #[tokio::test]
 async fn a_read_that_uses_the_bus_again_panics_and_stops_the_bus() {

@@ -112,19 +112,15 @@ impl Proofs {
     ) -> Result<String, Stop> {
         let form = messages(sender.network).map_err(wait)?;
         let message = form.message(sender, text).map_err(wait)?;
-        let signature = if sender.key.plan.protocol.custody() == Custody::Cosigners {
-            self.cosign_message(sender, work, text).await?
-        } else {
-            let assembled = |signature: Bytes| -> Result<String, Stop> {
-                let signature = signature.array::<64>();
-                let signature = signature.ok_or_else(|| wait("a signature has 64 bytes"))?;
-                form.assemble_message(sender, text, &signature).map_err(wait)
-            };
-            self.sign(sender.key, work, message.sign, assembled).await?
+        if sender.key.plan.protocol.custody() == Custody::Cosigners {
+            return self.cosign_message(sender, work, text).await;
+        }
+        let assembled = |signature: Bytes| -> Result<String, Stop> {
+            let signature = signature.array::<64>();
+            let signature = signature.ok_or_else(|| wait("a signature has 64 bytes"))?;
+            form.assemble_message(sender, text, &signature).map_err(wait)
         };
-        // Checked before it is recorded, because signers refuse to follow a log with a wrong signature.
-        form.check_message(sender.network, &message.address, text, &signature).map_err(wait)?;
-        Ok(signature)
+        self.sign(sender.key, work, message.sign, assembled).await
     }
 
     /// Runs one signing session with as many holders as the threshold demands. `verified` checks the

@@ -87,7 +87,7 @@ pub(super) fn walk(
         let recorded = Recorded::read(&entry, chain.head().leaf, &row.payload);
         let recorded = recorded.map_err(|error| wrong(&error))?;
         each(audited.state(), &recorded, entry.actor)?;
-        audited.extend(&recorded).map_err(|error| wrong(&error))
+        strongroom_chains::accept(&mut audited, &recorded, |_, _| ()).map_err(|error| wrong(&error))
     })?;
     Ok(audited)
 }

@@ -211,7 +211,8 @@ async fn audit(log: &dyn AppendLog, path: &Path) -> Result<Audited, String> {
         let entry = chain.extend(entry, payload).map_err(|error| error.to_string())?;
         let recorded = Recorded::read(&entry, chain.head().leaf, payload);
         let recorded = recorded.map_err(|error| error.to_string())?;
-        audited.extend(&recorded).map_err(|violation| violation.to_string())
+        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())
+            .map_err(|violation| violation.to_string())
     };
     let mut next = Some(Position::FIRST);
     while let Some(position) = next {

@@ -7,8 +7,8 @@ mod standing;
 pub use standing::{Authorised, AuthorisedMember, check_member};
 
 use crate::{
-    Command, Corrupt, Head, Position, Recorded, RecordedEvent, Refusal, Rule, State, Timestamp,
-    TransferId, decide, usage::Late,
+    Command, Corrupt, Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, State, Stream,
+    Timestamp, TransferId, decide, usage::Late,
 };
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +32,36 @@ pub enum Violation {
     Order { position: Position, head: Position },
 }
 
+/// Checks what the rules can't read in a command and its events: addresses, transactions and their signatures. It gets
+/// the state before the entry, and the entry's date. The crate `chains` provides it.
+pub type ContentCheck = fn(&State, &Command, &[(Stream, Event)], Timestamp) -> Result<(), Refusal>;
+
+/// Returns the events of the entry that may follow `state` with this command and date. There are none if the command
+/// changes nothing.
+///
+/// This is the only definition of a valid entry. The server writes what it returns, and every reader compares an entry
+/// with it, so an honest server can't write an entry that signers refuse.
+pub fn decide_entry(
+    state: &State,
+    command: &Command,
+    time: Timestamp,
+    check_content: ContentCheck,
+) -> Result<Vec<(Stream, Event)>, Refusal> {
+    // Time locks are counted from the dates of entries.
+    if time < state.time {
+        let reason = format!("the entry is dated before the last one, which is of {}", state.time);
+        return Rule::SignerClock.refuse(reason);
+    }
+    if (state.head.position == Position::START) != matches!(command, Command::Found(_)) {
+        return Rule::CharterState.refuse("a log begins with its charter, and has only one");
+    }
+    let events = decide(state, command.clone(), time)?;
+    if !events.is_empty() {
+        check_content(state, command, &events, time)?;
+    }
+    Ok(events)
+}
+
 impl Audited {
     pub const fn state(&self) -> &State {
         &self.state
@@ -41,17 +71,19 @@ impl Audited {
         self.state.head
     }
 
-    /// Decides an entry's command again, and applies its events if they are the same. The caller has verified the
-    /// entry's bytes and the hash chain. After an error this state must not be used any more, because it may have
-    /// applied a part of the entry.
+    /// Like [`Self::extend_each`] without a [`ContentCheck`], for logs with placeholders instead of real addresses and
+    /// transactions. Readers of a real log call `chains::accept`.
     pub fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation> {
-        self.extend_each(recorded, |_, _| ())
+        self.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
     }
 
-    /// Like [`Self::extend`], and calls `after_each` with the state after each event.
+    /// Applies an entry if [`decide_entry`] returns the same events, and calls `after_each` with the state after each
+    /// event. The caller has verified the entry's bytes and the hash chain. After an error this state must not be used
+    /// any more, because it may have applied a part of the entry.
     pub fn extend_each(
         &mut self,
         recorded: &Recorded,
+        check_content: ContentCheck,
         after_each: impl FnMut(&State, RecordedEvent<'_>),
     ) -> Result<(), Violation> {
         let position = recorded.head.position;
@@ -59,30 +91,14 @@ impl Audited {
         if Some(position) != self.state.head.position.next() {
             return Err(Violation::Order { position, head: self.state.head.position });
         }
-        self.check_start_and_date(recorded).map_err(unlawful)?;
-        let events =
-            decide(&self.state, recorded.command.clone(), recorded.time).map_err(unlawful)?;
+        let events = decide_entry(&self.state, &recorded.command, recorded.time, check_content)
+            .map_err(unlawful)?;
         if events.is_empty() || events != recorded.events {
             let reason = "other events follow from this command";
             return Err(unlawful(Refusal::new(Rule::LogUnlawful, reason)));
         }
         let evolved = self.state.evolve_each(recorded, after_each);
         evolved.map_err(|error| Violation::Corrupt { position, error })
-    }
-
-    /// Checks that the log begins with its charter, and that its dates never go back, because time locks
-    /// are counted from them.
-    fn check_start_and_date(&self, recorded: &Recorded) -> Result<(), Refusal> {
-        let is_founding = matches!(recorded.command, Command::Found(_));
-        if (recorded.head.position == Position::FIRST) != is_founding {
-            return Rule::CharterState.refuse("a log begins with its charter, and has only one");
-        }
-        if recorded.time < self.state.time {
-            let reason =
-                format!("the entry is dated before the last one, which is of {}", self.state.time);
-            return Rule::SignerClock.refuse(reason);
-        }
-        Ok(())
     }
 
     /// Returns the attempt if a quorum approved what it does and a signer may sign it. `now` is the

@@ -461,7 +461,7 @@ async fn an_old_signature_for_reserves_is_found_in_the_log() {
     drop(world);
     let (exit_code, output) = run(&["verify", log.to_str().unwrap()]);
     assert_eq!(exit_code, code(Fault::Violation), "{output}");
-    assert!(output.contains("is wrong: the wallet's signature for reserves"), "{output}");
+    assert!(output.contains("the wallet's signature for reserves"), "{output}");
 }
 
 /// What other software needs is in the list of wallets, so auditors needn't trust ours.

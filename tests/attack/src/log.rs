@@ -38,9 +38,8 @@ impl LinkedEntry {
         let mut state = self.state.clone();
         // Impossible events are written too.
         let _ = state.evolve(&recorded);
-        let flaw = strongroom_chains::check_end(&self.state, &recorded)
-            .and_then(|()| strongroom_chains::check_entry(&state, &recorded))
-            .err();
+        let Recorded { command, events, .. } = &recorded;
+        let flaw = strongroom_chains::check_content(&self.state, command, events, time).err();
         let mut tree = self.tree.clone();
         tree.push(head.leaf, |_, _, _| {});
         let line = LogEntry {

@@ -30,7 +30,7 @@ pub(crate) fn answer(request: &Value, result: &Value) -> Value {
 }
 
 /// The id of the payment in a block of [`ethereum_node`].
-pub(crate) fn ethereum_payment(height: u64) -> String {
+fn ethereum_payment(height: u64) -> String {
     format!("{:064x}", FIRST_PAYMENT + height)
 }
 
@@ -62,7 +62,8 @@ pub(crate) fn ethereum_node(request: &Value, address: &Address) -> Value {
         }
         "eth_getTransactionReceipt" => {
             let id = parameter.as_str().unwrap().trim_start_matches("0x");
-            let height = u64::from_str_radix(id, 16).unwrap() - FIRST_PAYMENT;
+            // A transaction that a test has signed is in block 2.
+            let height = u64::from_str_radix(id, 16).map_or(2, |id| id - FIRST_PAYMENT);
             json!({
                 "transactionHash": parameter, "status": "0x1", "gasUsed": "0x5208",
                 "effectiveGasPrice": "0x1", "blockNumber": format!("{height:#x}"),

@@ -4,9 +4,7 @@
 use super::custody::Custody;
 use super::faults::FaultyLog;
 use super::institution::{Institution, payee};
-use super::nodes::{
-    CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client, ethereum_node, ethereum_payment,
-};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client, ethereum_node};
 use super::records::found;
 use super::{Scenario, advance, clock, http, simulate, until};
 use bitcoin::secp256k1::{Message, Secp256k1, SecretKey};
@@ -321,9 +319,7 @@ impl SignedTransfer {
         let gas = ethereum::MIN_GAS;
         let fees = ethereum::Quote { next_base_fee: 1, priority_fee: 1, gas, other_costs: 0 };
         let fee = authorise(&institution, transfer, &Quote::new(&fees)).await.fee;
-        let raw = Bytes(vec![1]);
-        // The transaction that `ethereum_node` has in block 2.
-        let transaction = ethereum_payment(2);
+        let SignedTx { raw, id: transaction } = sign_attempt(&house.bus, transfer, 1);
         let signed = AttemptSigned { attempt: 1, raw, transaction: transaction.clone() };
         house.run(Command::RecordSigned { transfer, signed }).await;
         Self { institution, transfer, transaction, fee }
@@ -528,6 +524,17 @@ fn sign(hash: [u8; 32], nonce: u8) -> [u8; 64] {
     signature.serialize_compact()
 }
 
+/// Signs the current attempt of a transfer. Another `nonce` gives other valid signatures.
+fn sign_attempt(bus: &Bus, transfer: TransferId, nonce: u8) -> SignedTx {
+    let now = bus.now();
+    bus.read(|state| {
+        let case = chains::TransferContext::of(state, transfer).unwrap();
+        let payloads = chains::check(&case, now).unwrap().sign;
+        let sign = |payload: &SigningPayload| sign(payload.hash().unwrap(), nonce);
+        case.assemble(&payloads.iter().map(sign).collect::<Vec<_>>()).unwrap()
+    })
+}
+
 impl Scenario for SignedTwice {
     async fn prepare(log: &FaultyLog) -> Self {
         let institution = found(log).await;
@@ -537,17 +544,8 @@ impl Scenario for SignedTwice {
         let transfer = house.transfer(&desk, 100_000, 50_000).await;
         let fees = chains::bitcoin::Quote { per_kvb: 2_000, floor_per_kvb: 1_000 };
         authorise(&institution, transfer, &Quote::new(&fees)).await;
-        let now = house.bus.now();
-        let signed = |nonce| {
-            house.bus.read(|state| {
-                let case = chains::TransferContext::of(state, transfer).unwrap();
-                let payloads = chains::check(&case, now).unwrap().sign;
-                let sign = |payload: &SigningPayload| sign(payload.hash().unwrap(), nonce);
-                case.assemble(&payloads.iter().map(sign).collect::<Vec<_>>()).unwrap()
-            })
-        };
-        let SignedTx { raw, id: transaction } = signed(1);
-        let submitted = signed(2);
+        let SignedTx { raw, id: transaction } = sign_attempt(&house.bus, transfer, 1);
+        let submitted = sign_attempt(&house.bus, transfer, 2);
         let signed = AttemptSigned { attempt: 1, raw, transaction };
         house.run(Command::RecordSigned { transfer, signed }).await;
         let chain = CoreNode::of(CASH);

@@ -7,9 +7,11 @@ use crate::{
 };
 use ed25519_dalek::SigningKey;
 use std::{sync::Arc, time::SystemTime};
+use strongroom_chains::{Context, key_address};
 use strongroom_domain::{
-    AccountId, Actor, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId, Digest,
-    Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, TransferId, WalletId,
+    AccountId, Actor, Address, AddressPath, Amount, Branch, Bytes, ClientId, Command, DepositId,
+    Digest, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, TransferId,
+    WalletId,
     charter::Role,
     deposit::{BlockRef, DepositSeen, Origin},
     key::{CeremonyPlan, Confirmed, Protocol},
@@ -23,8 +25,6 @@ use uuid::Uuid;
 pub(super) const NETWORK: Network = Network::LITECOIN_REGTEST;
 /// The only destination on the allowlist.
 const ALLOWED: &str = "rltc1qallowed";
-/// The address at which the account gets deposits.
-const DEPOSITS: &str = "rltc1qdeposits";
 /// The most that a transfer may pay in fees. It is held together with the amount.
 pub(super) const FEE_CAP: u128 = 100;
 
@@ -43,7 +43,7 @@ pub(super) struct Institution {
     pub(super) maker: PersonId,
     pub(super) approvers: Vec<(PersonId, SigningKey)>,
     signers: Vec<(SignerId, SigningKey)>,
-    wallet: WalletId,
+    pub(super) wallet: WalletId,
     pub(super) account: AccountId,
 }
 
@@ -143,16 +143,24 @@ impl Institution {
         let asset = NETWORK.native_asset();
         self.run(Command::OpenAccount { account, client, asset, person: maker }).await;
         let path = AddressPath { branch: Branch::Deposit, index: 0 };
-        let address = DEPOSITS.parse().unwrap();
+        let address = self.deposit_address();
         let derived = AddressDerived { address, path, account: Some(account) };
         self.run(Command::DeriveAddress { wallet, derived }).await;
+    }
+
+    /// The address at which the account gets deposits.
+    fn deposit_address(&self) -> Address {
+        self.bus.read(|state| {
+            let wallet = Context::of(state, self.wallet).unwrap();
+            key_address(wallet.key, NETWORK, AddressPath::deposit(0)).unwrap()
+        })
     }
 
     fn seen(&self, units: u128, place: String) -> (DepositId, DepositSeen) {
         let deposit = DepositId::of(NETWORK, &place);
         let seen = DepositSeen {
             wallet: self.wallet,
-            address: DEPOSITS.parse().unwrap(),
+            address: self.deposit_address(),
             account: self.account,
             asset: NETWORK.native_asset(),
             amount: Amount::new(units),

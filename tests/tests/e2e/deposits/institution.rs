@@ -3,6 +3,7 @@
 
 use ed25519_dalek::SigningKey;
 use std::time::SystemTime;
+use strongroom_chains::{Context, key_address};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::charter::Role;
 use strongroom_domain::key::{CeremonyPlan, Confirmed, Custody, Protocol};
@@ -166,11 +167,11 @@ impl Institution {
     /// Returns the wallet's next address: for an account's deposits, or for change without one.
     pub(super) async fn address(&self, wallet: WalletId, account: Option<AccountId>) -> Address {
         let branch = if account.is_some() { Branch::Deposit } else { Branch::Change };
-        let (network, path) = self.bus.read(|state| {
-            let network = state.wallets[&wallet].holding().unwrap().network;
-            (network, next_path(state, wallet, branch).unwrap())
+        let (address, path) = self.bus.read(|state| {
+            let Context { holding, key, .. } = Context::of(state, wallet).unwrap();
+            let path = next_path(state, wallet, branch).unwrap();
+            (key_address(key, holding.network, path).unwrap(), path)
         });
-        let address = strongroom_chains::address_of(network, &point()).unwrap();
         let derived = AddressDerived { address: address.clone(), path, account };
         self.run(Command::DeriveAddress { wallet, derived }).await;
         address

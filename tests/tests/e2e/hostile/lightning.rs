@@ -7,9 +7,10 @@
 use bitcoin::hashes::{Hash as _, sha256};
 use bitcoin::secp256k1::{Secp256k1, SecretKey};
 use lightning_invoice::{Currency, InvoiceBuilder, PaymentSecret};
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 use strongroom_chains::lightning::{Act, Order};
 use strongroom_chains::{Payable, key_address, payable};
+use strongroom_commands::{Bus, CommandError, Request};
 use strongroom_domain::deposit::{BlockRef, DepositEvent, DepositSeen, Origin, SeenAgain};
 use strongroom_domain::key::Protocol;
 use strongroom_domain::policy::{
@@ -19,16 +20,19 @@ use strongroom_domain::policy::{
 use strongroom_domain::transfer::{Lapsed, Move, MoveRequested};
 use strongroom_domain::wallet::{AddressDerived, Tier};
 use strongroom_domain::{
-    AccountId, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
-    ProposalId, Spends, Stream, Timestamp, TransferId, WalletId,
+    AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
+    ProposalId, Rule, Spends, Stream, Timestamp, TransferId, WalletId,
 };
+use strongroom_ledger::export::Pair;
+use strongroom_store::{Append, AppendLog as _};
+use strongroom_test_log::MemoryLog;
 use uuid::Uuid;
 
 use super::catalogue::answers;
 use super::forge::{Forge, clock, strange_address};
 use super::founding::label;
 use super::governed::{change_policy, enlarge_board};
-use super::lives::{confirm, confirm_in};
+use super::lives::{confirm, confirm_in, confirmation};
 use super::proofs::{proves, unproven};
 use super::rounds::SIGNERS;
 use super::transactions::Custody;
@@ -330,6 +334,32 @@ fn signers_pay_only_the_approved_invoice() {
     stage.stops("lightning-payment-without-its-preimage", |forge, _| confirm(forge, transfer));
     confirm_in(&mut stage.world.forge, transfer, hex::encode([50; 32]));
     stage.world.pays(&stage.other);
+}
+
+/// A faulty gate reports a false preimage to an honest server. The entry would stop every signer for good.
+#[test]
+fn an_honest_server_does_not_commit_a_false_preimage() {
+    let mut stage = stage();
+    let order = stage.approved(&invoice(stage.world.forge.time, PAYEE, AMOUNT, 50));
+    stage.authorise(order.transfer, &order);
+    stage.world.sign(&stage.node, order.transfer);
+    let forge = &stage.world.forge;
+    tokio::runtime::Runtime::new().unwrap().block_on(async {
+        let log = MemoryLog::default();
+        for line in &forge.entries {
+            let pair =
+                Pair { entry: line.entry.clone().into(), payload: line.payload.clone().into() };
+            log.append(Append { entries: vec![pair], idempotency: None }).await.unwrap();
+        }
+        let bus = Bus::open(Arc::new(log), clock).await.unwrap();
+        let report = |preimage: u8| {
+            let command = confirmation(forge, order.transfer, hex::encode([preimage; 32]));
+            bus.execute(Request::new(command, Actor::Worker))
+        };
+        let Err(CommandError::Refused(refusal)) = report(51).await else { panic!("committed") };
+        assert_eq!(refusal.rule, Rule::SignerIntentMismatch);
+        report(50).await.unwrap();
+    });
 }
 
 #[test]

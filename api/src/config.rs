@@ -184,10 +184,10 @@ pub struct NodeConfig {
 #[derive(Clone, Copy, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ReconciliationConfig {
-    /// The person in the charter who must explain differences.
+    /// The person in the charter who must explain differences. If they have left, an officer stands in.
     pub owner: PersonId,
     /// The interval in seconds. Default: 3600. A difference is recorded when two comparisons in a row
-    /// find it.
+    /// find it. A new shortfall is checked again after a minute.
     #[serde(default = "an_hour")]
     pub every_s: u64,
 }

@@ -64,8 +64,10 @@ impl Skipped {
         self.0.keys().copied()
     }
 
-    /// Whether reconciliation needn't wait for any skipped block any more.
+    /// Whether reconciliation needn't wait for skipped blocks any more. The delay counts from the oldest one, because a
+    /// new unreadable block every hour would otherwise postpone comparisons forever.
     pub(super) fn allow_reconciliation(&self, now: Timestamp) -> bool {
-        self.0.values().all(|tries| after(tries.first, MAX_RECONCILIATION_DELAY) <= now)
+        let oldest = self.0.values().map(|tries| tries.first).min();
+        oldest.is_none_or(|first| after(first, MAX_RECONCILIATION_DELAY) <= now)
     }
 }

@@ -84,6 +84,16 @@ fn a_block_continues_only_its_parent() {
 }
 
 #[test]
+fn new_unreadable_blocks_do_not_postpone_reconciliation() {
+    let minute = |minutes: u64| Timestamp::EPOCH.plus_seconds(minutes * 60);
+    let mut skipped = Skipped::default();
+    skipped.fail(11, minute(0));
+    skipped.fail(12, minute(50));
+    assert!(!skipped.allow_reconciliation(minute(59)));
+    assert!(skipped.allow_reconciliation(minute(60)));
+}
+
+#[test]
 fn a_missing_or_damaged_cursor_is_ignored() {
     let folder = tempfile::tempdir().unwrap();
     let cursors = CursorFolder::new(folder.path().to_owned());

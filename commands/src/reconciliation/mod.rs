@@ -7,10 +7,10 @@
 //! | a wallet with balances | what it has of each asset that the policy admits | the same at all of its addresses, with the policy's confirmations |
 //! | the read model | counters of the state | the same counters of its tables, at the same entry |
 //!
-//! A difference counts if two comparisons in a row find the same one, because what is on its way at
-//! the moment of one comparison is no difference. What a transfer of ours has spent or will get
-//! back counts as ours until the transfer is over. No chain is compared before all deposits in its blocks
-//! are in the log.
+//! A difference counts once two comparisons in a row find it, because funds in flight during one of them are no
+//! difference. A shortfall counts whatever its two amounts are, and a surplus only if they are equal. What a transfer of
+//! ours has spent or will get back counts as ours until the transfer is over. No chain is compared before all deposits in
+//! its blocks are in the log.
 //!
 //! Our own node is compared every minute. An alarm opens if it can hardly send, or can't receive.
 
@@ -36,7 +36,7 @@ use strongroom_domain::{
     deposit::BlockRef,
     policy::Label,
     proposal::Proposal,
-    reconciliation::{DifferenceFound, DifferenceKind, Gap},
+    reconciliation::{About, DifferenceFound, DifferenceKind, Gap},
 };
 use strongroom_node_clients::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
@@ -56,6 +56,11 @@ const PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// The most seconds between two comparisons with our own Lightning node.
 const OWN_NODE_INTERVAL_S: u64 = 60;
+/// The most seconds until a new shortfall is checked again, or a network on which there was nothing to compare.
+const RECHECK_INTERVAL_S: u64 = 60;
+/// An alarm opens if a comparison that is due doesn't finish within this time. Unreadable blocks alone can delay it by an
+/// hour.
+const STALLED_AFTER: Duration = Duration::from_hours(2);
 
 /// What an item waits for after a comparison.
 const NEXT_COMPARISON: &str = "the next comparison";
@@ -93,9 +98,16 @@ pub struct Compared {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Balance {
     pub chain: Amount,
-    /// How much less the chain has than the log. `None` if the comparison before found something
-    /// else.
+    /// How much less the chain has than the log. `None` for a shortfall that the next comparison
+    /// must confirm.
     pub missing: Option<Amount>,
+}
+
+impl Compared {
+    /// Whether the comparison found a shortfall that the one before it didn't.
+    fn has_unconfirmed_shortfall(&self) -> bool {
+        self.balances.values().any(|balance| balance.missing.is_none())
+    }
 }
 
 impl LastComparison {
@@ -170,6 +182,8 @@ enum Comparison {
 #[derive(Default)]
 struct Findings {
     results: Vec<DifferenceKind>,
+    /// The last block that was counted. `None` if no wallet was compared.
+    block: Option<BlockRef>,
     /// The total of each asset that each wallet has on its chain.
     on_chain: BTreeMap<(WalletId, Asset), Amount>,
     /// What the item waits for now, if there is more to say than [`NEXT_COMPARISON`].
@@ -211,9 +225,9 @@ impl Job for Reconciliation {
             }
             Item::Difference(id) => return Ok(self.report(*id)),
         };
-        let Findings { mut results, on_chain, next } = match comparison {
+        let Findings { mut results, block, on_chain, next } = match comparison {
             Comparison::Complete(findings) => findings,
-            Comparison::Waiting(wait) => return Ok(Next::Wait(self.with_alarm(item, wait))),
+            Comparison::Waiting(wait) => return Ok(self.unfinished(item, wait)),
         };
         let liquidity = self.liquidity(item).await?;
         // If an old block was read since the comparison began, its deposits would also be found as differences, and
@@ -222,15 +236,14 @@ impl Job for Reconciliation {
         let late = self.late_blocks(item).await;
         if late.as_deref().copied() != memory.late {
             let wait = Wait::new("an old block was read during the comparison, which is repeated");
-            return Ok(Next::Wait(wait.until(after(self.bus.now(), LOOK_AGAIN))));
+            return Ok(self.unfinished(item, wait.until(after(self.bus.now(), LOOK_AGAIN))));
         }
-        let max_delay_s = if liquidity.is_some() { OWN_NODE_INTERVAL_S } else { u64::MAX };
-        let is_repeated =
-            |kind: &DifferenceKind| memory.gaps.get(&kind.about().to_string()) == Some(&kind.gap());
+        let is_repeated = |kind: &DifferenceKind| {
+            confirms(kind, memory.gaps.get(&kind.about().to_string()).copied())
+        };
         let balances =
             results.iter().filter_map(|kind| balance(kind, &on_chain, is_repeated(kind)));
         let balances = Arc::new(balances.collect());
-        let block = results.iter().find_map(after_block);
         results.retain(|kind| kind.gap() != Gap::None);
         let gap = |kind: &DifferenceKind| (kind.about().to_string(), kind.gap());
         let gaps = results.iter().map(gap).collect();
@@ -243,9 +256,9 @@ impl Job for Reconciliation {
         memory.gaps = gaps;
         let now = self.bus.now();
         let compared = Compared { at: now, block, balances, liquidity };
+        let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
-        let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON))
-            .until(now.plus_seconds(self.every_s.min(max_delay_s)));
+        let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);
         Ok(Next::Wait(self.with_alarm(item, wait)))
     }
 }
@@ -256,6 +269,30 @@ impl Reconciliation {
             state.reconciliation.open().map(|(id, _)| Item::Difference(id)).collect()
         };
         self.bus.read(open)
+    }
+
+    /// The seconds until the comparison after this one.
+    fn pause_s(&self, item: &Item, compared: &Compared) -> u64 {
+        let is_empty = matches!(item, Item::Chain(_)) && compared.block.is_none();
+        if compared.liquidity.is_some() {
+            self.every_s.min(OWN_NODE_INTERVAL_S)
+        } else if is_empty || compared.has_unconfirmed_shortfall() {
+            self.every_s.min(RECHECK_INTERVAL_S)
+        } else {
+            self.every_s
+        }
+    }
+
+    /// Waits for a comparison that is due, with an alarm if that takes too long. No loss is found meanwhile, so whatever
+    /// keeps postponing it must not go unnoticed.
+    fn unfinished(&self, item: &Item, wait: Wait) -> Next {
+        let wait = self.with_alarm(item, wait);
+        if wait.alarm.is_some() {
+            return Next::Wait(wait);
+        }
+        let action = "find out why the network's wallets aren't being compared with the chain \
+                      (docs/operate/reconciliation.md)";
+        Next::Wait(wait.alarm(Role::Administrator, action).delayed(STALLED_AFTER))
     }
 
     /// Raises an alarm while the difference is open.
@@ -303,17 +340,19 @@ impl Reconciliation {
         let Some(required) = self.bus.read(|state| confirmations(state, network)) else {
             return nothing();
         };
+        if scanning.is_none() {
+            // Fails early if the node is down. This comes first, because a deposit that is credited between choosing the
+            // height and copying the log looks like a shortfall.
+            node.tip().await?;
+        }
         // Deposits that are not in the log yet would look like differences, and so would everything
         // that a node lacks because it is behind.
         let Some(tip) = self.nodes.recorded_tip(network) else {
             return Ok(self.wait(LOOK_AGAIN, "the deposits in its blocks are recorded first"));
         };
-        let Some(height) = tip.height.saturating_add(1).checked_sub(u64::from(required)) else {
-            return nothing();
-        };
+        // Saturates, so that a policy with absurdly many confirmations can't switch comparisons off.
+        let height = tip.height.saturating_add(1).saturating_sub(u64::from(required));
         if scanning.is_none() {
-            // Fails early if the node is down.
-            node.tip().await?;
             *scanning = WalletScan::start(&self.bus, network, Arc::clone(node), height).await;
         }
         let Some(scan) = scanning else { return nothing() };
@@ -340,7 +379,7 @@ impl Reconciliation {
             let reason = format!("its node is busy with another scan, at {percent} %");
             return Ok(self.wait(LOOK_AGAIN, reason));
         };
-        Ok(complete(scan.compare(&self.bus, holdings, required), is_look_up))
+        Ok(complete(scan.compare(&self.bus, holdings, required).await?, is_look_up))
     }
 
     fn wait(&self, delay: Duration, reason: impl Into<String>) -> Comparison {
@@ -353,8 +392,8 @@ impl Reconciliation {
             return Ok(());
         }
         let difference = DifferenceId(Uuid::now_v7());
-        let command =
-            Command::FindDifference(DifferenceFound { difference, kind, owner: self.owner });
+        let owner = self.bus.read(|state| owner(state, self.owner));
+        let command = Command::FindDifference(DifferenceFound { difference, kind, owner });
         self.bus.record(command).await?;
         Ok(())
     }
@@ -380,9 +419,43 @@ impl Reconciliation {
     }
 }
 
-/// Adds to the result of a scan what the node couldn't tell.
+/// Whether a difference confirms the gap that the previous comparison found in the same record.
+fn confirms(kind: &DifferenceKind, previous: Option<Gap>) -> bool {
+    let Some(previous) = previous else { return false };
+    match (kind, kind.gap()) {
+        // Both sides are counted at the same entry, so nothing is in flight.
+        (DifferenceKind::ReadModel { .. }, _) => true,
+        // Anyone can change the amount between two comparisons by sending one wei.
+        (DifferenceKind::Balance { .. }, Gap::Less(_)) => previous.shortfall().is_some(),
+        // A changing surplus may consist of deposits in flight, which a quorum must not credit.
+        (DifferenceKind::Balance { .. }, gap) => gap == previous,
+    }
+}
+
+/// Returns the owner of a new difference. An officer or another user stands in if the configured one has left, because
+/// the difference could not be recorded otherwise.
+fn owner(state: &State, configured: PersonId) -> PersonId {
+    let people = state.charter.in_force().into_iter().flat_map(|charter| charter.people.values());
+    let best = people
+        .max_by_key(|person| (person.id == configured, person.roles.contains(&Role::Officer)));
+    best.map_or(configured, |person| person.id)
+}
+
+/// Reduces a shortfall by what our own transactions have spent before the log booked it.
+fn deduct_unbooked(kind: &mut DifferenceKind, unbooked: &BTreeMap<About, Amount>) {
+    let spent = unbooked.get(&kind.about()).copied().unwrap_or_default();
+    let explained = kind.gap().shortfall().unwrap_or_default().min(spent);
+    if let DifferenceKind::Balance { ledger, .. } = kind {
+        *ledger = ledger.saturating_sub(explained);
+    }
+}
+
+/// Allows for our own transactions in the result of a scan, and adds what the node couldn't tell.
 fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
-    let ScanResult { balances, on_chain, unreadable, .. } = result;
+    let ScanResult { block, mut balances, on_chain, unreadable, unbooked } = result;
+    for kind in &mut balances {
+        deduct_unbooked(kind, &unbooked);
+    }
     let next = if is_look_up { NEXT_LOOK_UP } else { NEXT_COMPARISON };
     let names: Vec<_> = unreadable.iter().map(ToString::to_string).collect();
     let next = if names.is_empty() {
@@ -391,7 +464,12 @@ fn complete(result: ScanResult, is_look_up: bool) -> Comparison {
         let names = names.join(", ");
         format!("{next}. Contracts don't tell some balances, which count as 0: {names}")
     };
-    Comparison::Complete(Findings { results: balances, on_chain, next: Some(next) })
+    Comparison::Complete(Findings {
+        results: balances,
+        block: Some(block),
+        on_chain,
+        next: Some(next),
+    })
 }
 
 /// Says why our own Lightning node needs a channel or a refill. `None` if it can send a tenth of what it has, and
@@ -407,7 +485,7 @@ fn missing_liquidity(network: Network, liquidity: &Liquidity) -> Option<String> 
     can_receive.is_zero().then(|| "our node can receive nothing".to_owned())
 }
 
-/// The chain's side of a comparison. `is_repeated` says whether the comparison before found the same.
+/// The chain's side of a comparison. `is_repeated` says whether it confirms the comparison before.
 fn balance(
     kind: &DifferenceKind,
     on_chain: &BTreeMap<(WalletId, Asset), Amount>,
@@ -421,14 +499,6 @@ fn balance(
     let key = (*wallet, *asset);
     let chain = on_chain.get(&key).copied().unwrap_or_default();
     Some((key, Balance { chain, missing }))
-}
-
-/// The last block that was counted.
-fn after_block(kind: &DifferenceKind) -> Option<BlockRef> {
-    match kind {
-        DifferenceKind::Balance { block, .. } => Some(block.clone()),
-        DifferenceKind::ReadModel { .. } => None,
-    }
 }
 
 fn differing_counters(ledger: &Counters, model: &Counters) -> Vec<DifferenceKind> {

@@ -57,3 +57,29 @@ fn our_own_node_needs_a_channel_if_it_lacks_liquidity() {
     assert_eq!(lacks(1_000, 99, 1), reason);
     assert_eq!(lacks(1_000, 1_000, 0), "our node can receive nothing");
 }
+
+fn ether(ledger: u128, chain: u128) -> DifferenceKind {
+    let [ledger, chain] = [ledger, chain].map(Amount::new);
+    let asset = Network::ETHEREUM_DEV.native_asset();
+    let block = BlockRef { height: 7, hash: "07".repeat(32) };
+    DifferenceKind::Balance { wallet: WALLET, asset, ledger, chain, address: None, block }
+}
+
+#[test]
+fn only_a_surplus_must_be_the_same_twice() {
+    let is_confirmed = |before, now| confirms(&ether(50, now), Some(ether(50, before).gap()));
+    assert!(is_confirmed(1, 2) && is_confirmed(51, 51));
+    assert!(!is_confirmed(51, 52) && !is_confirmed(51, 2) && !confirms(&ether(50, 2), None));
+}
+
+#[test]
+fn unbooked_spending_reduces_a_shortfall_but_creates_no_surplus() {
+    let gap = |chain| {
+        let mut kind = ether(50, chain);
+        let unbooked = [(kind.about(), Amount::new(10))].into();
+        deduct_unbooked(&mut kind, &unbooked);
+        kind.gap()
+    };
+    let five = Amount::new(5);
+    assert_eq!([35, 45, 55].map(gap), [Gap::Less(five), Gap::None, Gap::More(five)]);
+}

@@ -1,8 +1,8 @@
 //! Differences between the log, the chains and the read models. Each stays open until a person
 //! explains it, or a quorum credits a client with what the log lacks.
 //!
-//! The server compares the records again and again. While a difference is open, nothing further is
-//! recorded about the same two records. After an explanation, only another gap between them is news.
+//! The server compares the records again and again. While a difference is open, only a larger shortfall
+//! is recorded about the same two records. After an explanation, only another gap between them is news.
 
 use crate::{
     Address, Aggregate, Amount, Asset, Corrupt, DifferenceId, PersonId, ProposalId, Refusal, Rule,
@@ -144,6 +144,13 @@ impl DifferenceKind {
     }
 }
 
+impl Gap {
+    /// How much less the other record has than the log, in base units. `None` unless it has less.
+    pub const fn shortfall(self) -> Option<Amount> {
+        if let Self::Less(missing) = self { Some(missing) } else { None }
+    }
+}
+
 impl std::fmt::Display for About {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
@@ -162,27 +169,39 @@ impl Reconciliation {
         self.open.get(&id)
     }
 
-    /// Whether the difference must be recorded: no open one is about the same, and the last explanation
-    /// doesn't cover it.
+    /// Whether the difference must be recorded: neither an open one nor the last explanation covers it.
+    ///
+    /// A shortfall is covered only by an open shortfall that is at least as large. Otherwise an attacker could
+    /// open a harmless difference with one wei, and hide a theft behind it.
     pub fn is_news(&self, kind: &DifferenceKind) -> bool {
         let about = kind.about();
         let gap = kind.gap();
-        let is_open = self.about.contains(&about);
+        let is_covered = match (&about, gap) {
+            (_, Gap::None) => true,
+            (About::Balance(wallet, asset), Gap::Less(missing)) => {
+                self.shortfall(*wallet, *asset) >= Some(missing)
+            }
+            (About::Balance(..) | About::Counter(_), _) => self.about.contains(&about),
+        };
         let explained = self.explained.get(&about.to_string());
-        gap != Gap::None
-            && !is_open
-            && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
+        !is_covered && explained.is_none_or(|(_, explained_gap)| *explained_gap != gap)
     }
 
     /// Whether an open difference says that a wallet has less of an asset on its chain than in the
     /// log.
     pub fn lacks(&self, wallet: WalletId, asset: Asset) -> bool {
+        self.shortfall(wallet, asset).is_some()
+    }
+
+    /// The largest open shortfall of an asset in a wallet, in base units.
+    fn shortfall(&self, wallet: WalletId, asset: Asset) -> Option<Amount> {
         let about = About::Balance(wallet, asset);
         // `self.about` nearly always lacks it, and then no difference is searched.
-        let is_less = |open: &Difference| {
-            open.kind.about() == about && matches!(open.kind.gap(), Gap::Less(_))
-        };
-        self.about.contains(&about) && self.open.values().any(is_less)
+        if !self.about.contains(&about) {
+            return None;
+        }
+        let kinds = self.open.values().map(|open| &open.kind).filter(|kind| kind.about() == about);
+        kinds.filter_map(|kind| kind.gap().shortfall()).max()
     }
 
     /// Whether a deposit at this height would be credited twice. A quorum has credited everything
@@ -213,11 +232,16 @@ impl Reconciliation {
     pub fn surplus(&self, id: DifferenceId, amount: Amount) -> Result<&DifferenceKind, Refusal> {
         let refuse = |reason: String| Rule::DifferenceState.refuse(reason);
         let Some(Difference { kind, .. }) = self.open.get(&id) else { return refuse(not_open(id)) };
-        let (DifferenceKind::Balance { .. }, Gap::More(more)) = (kind, kind.gap()) else {
+        let (DifferenceKind::Balance { wallet, asset, .. }, Gap::More(more)) = (kind, kind.gap())
+        else {
             return refuse(
                 "no chain has more than the log, so there is nothing to credit".to_owned(),
             );
         };
+        if self.lacks(*wallet, *asset) {
+            let reason = "the wallet has had a shortfall since this surplus: resolve that first";
+            return refuse(reason.to_owned());
+        }
         if amount.is_zero() || amount > more {
             return refuse(format!("the difference is {more}: credit at least 1 and at most that"));
         }
@@ -227,7 +251,10 @@ impl Reconciliation {
     /// Returns `None` if no such difference is open, because then the log is damaged.
     fn close(&mut self, id: DifferenceId) -> Option<Difference> {
         let closed = self.open.remove(&id)?;
-        self.about.remove(&closed.kind.about());
+        let about = closed.kind.about();
+        if self.open.values().all(|open| open.kind.about() != about) {
+            self.about.remove(&about);
+        }
         self.resolved.insert(id);
         self.observations.forget(ChainFact::Difference(id));
         Some(closed)

@@ -106,3 +106,22 @@ fn the_rest_after_a_credit_is_recorded_unless_already_explained() {
     ]);
     explained.when(Command::Find(found(3, 13, 15))).then_nothing();
 }
+
+#[test]
+fn an_open_difference_does_not_hide_a_larger_shortfall() {
+    let theft = || found(2, 50, 0);
+    for harmless in [found(1, 50, 51), found(1, 50, 49)] {
+        let open = given::<Reconciliation>([harmless.into()]);
+        open.when(Command::Find(theft())).then([theft().into()]);
+    }
+    let both = || given::<Reconciliation>([found(1, 50, 51).into(), theft().into()]);
+    both().when(Command::Find(found(3, 50, 0))).then_nothing();
+    both().when(Command::Find(found(3, 50, 1))).then_nothing();
+    both().when(Command::Credit(credited(1, 1))).then_refused(Rule::DifferenceState);
+}
+
+#[test]
+fn a_shortfall_stays_open_when_a_surplus_is_resolved() {
+    let events = [found(1, 50, 51).into(), found(2, 50, 0).into(), resolved(1).into()];
+    given::<Reconciliation>(events).when(Command::Find(found(3, 50, 0))).then_nothing();
+}

@@ -6,13 +6,13 @@ use super::faults::{Faults, FaultyLog, NoAnswer};
 use super::founding::{label, sign};
 use super::house::price_source;
 use super::institution::Institution;
-use super::nodes::{CoreNode, ETHEREUM, LITECOIN, answer, client};
+use super::nodes::{CoreNode, ETHEREUM, EvmNode, LITECOIN, answer, client};
 use super::transfers::Node;
 use super::{Scenario, clock, folder, http};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::os::unix::fs::PermissionsExt as _;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 use strongroom_api::alarms::AlarmBoard;
@@ -26,6 +26,7 @@ use strongroom_commands::reconciliation::{
     CountLedger, Counters, LastComparison, ReadModel, Reconciliation, counters,
 };
 use strongroom_commands::worker::Worker;
+use strongroom_domain::charter::Role;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
@@ -398,8 +399,18 @@ impl Scenario for Differences {
 
 /// Starts to compare the log with a node.
 fn compare(log: &FaultyLog, institution: &Institution, node: &Node) -> (Worker, LastComparison) {
+    compare_on(LITECOIN, institution.house.maker, log, institution, node)
+}
+
+fn compare_on(
+    network: Network,
+    owner: PersonId,
+    log: &FaultyLog,
+    institution: &Institution,
+    node: &Node,
+) -> (Worker, LastComparison) {
     let bus = institution.house.bus.clone();
-    let nodes = client(LITECOIN, node.address);
+    let nodes = client(network, node.address);
     let mut worker = Worker::new(&bus);
     node.watch(&nodes, &bus, &mut worker);
     let last = LastComparison::new(&nodes);
@@ -407,11 +418,96 @@ fn compare(log: &FaultyLog, institution: &Institution, node: &Node) -> (Worker, 
         bus: bus.clone(),
         nodes,
         read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
-        owner: institution.house.maker,
+        owner,
         every_s: 5,
         last: last.clone(),
     });
     (worker, last)
+}
+
+fn open_gaps(institution: &Institution) -> Vec<Gap> {
+    let gaps =
+        |state: &State| state.reconciliation.open().map(|(_, open)| open.kind.gap()).collect();
+    institution.house.bus.read(gaps)
+}
+
+/// A node at which every address has `balance()` wei.
+async fn node_with_balance(
+    log: &FaultyLog,
+    balance: impl Fn() -> u64 + Send + Sync + 'static,
+) -> Node {
+    let chain = EvmNode::of(ETHEREUM);
+    let respond = move |request: &Value| {
+        if request["method"] == "eth_getBalance" {
+            answer(request, &json!(format!("{:#x}", balance())))
+        } else {
+            chain.answer(request)
+        }
+    };
+    Node::start(log, respond).await
+}
+
+/// The wallet was emptied, and a contract pays it one wei before each comparison.
+#[test]
+fn a_shortfall_is_recorded_although_its_amount_changes() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let institution = found(&log).await;
+        institution.funded(ETHEREUM, &[50_000_000]).await;
+        let wei = AtomicU64::new(0);
+        let node = node_with_balance(&log, move || wei.fetch_add(1, Ordering::Relaxed)).await;
+        let (worker, _) = compare_on(ETHEREUM, institution.house.maker, &log, &institution, &node);
+        super::until(&"a shortfall", &worker.handle(), || !open_gaps(&institution).is_empty())
+            .await;
+        assert_eq!(open_gaps(&institution), [Gap::Less(Amount::new(49_999_999))]);
+    });
+}
+
+#[test]
+fn an_open_surplus_or_a_departed_owner_hides_no_theft() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let institution = found(&log).await;
+        institution.funded(ETHEREUM, &[50_000_000]).await;
+        let wei = Arc::new(AtomicU64::new(50_000_001));
+        let on_chain = Arc::clone(&wei);
+        let node = node_with_balance(&log, move || on_chain.load(Ordering::Relaxed)).await;
+        let stranger = PersonId(uuid::Uuid::nil());
+        let (worker, _) = compare_on(ETHEREUM, stranger, &log, &institution, &node);
+        let handle = worker.handle();
+        let is_open = |gap| open_gaps(&institution).contains(&gap);
+        super::until(&"the surplus", &handle, || is_open(Gap::More(Amount::new(1)))).await;
+        wei.store(0, Ordering::Relaxed);
+        super::until(&"the theft", &handle, || is_open(Gap::Less(Amount::new(50_000_000)))).await;
+    });
+}
+
+/// Nothing scans the blocks, so the comparison waits forever.
+#[test]
+fn a_comparison_that_never_finishes_raises_an_alarm() {
+    super::simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let institution = found(&log).await;
+        let bus = institution.house.bus.clone();
+        let nodes = client(ETHEREUM, node_with_balance(&log, || 0).await.address);
+        let mut worker = Worker::new(&bus);
+        worker.start(Reconciliation {
+            bus: bus.clone(),
+            last: LastComparison::new(&nodes),
+            nodes,
+            read_model: Arc::new(Model { bus, faults: Arc::clone(&log.faults) }),
+            owner: institution.house.maker,
+            every_s: 3_600,
+        });
+        let handle = worker.handle();
+        let is_waiting = || handle.waiting("reconciliation", ETHEREUM).is_some();
+        super::until(&"it waits", &handle, is_waiting).await;
+        assert!(handle.alarms().is_empty());
+        super::advance(Duration::from_hours(2)).await;
+        let has_alarm =
+            || handle.alarms().values().any(|open| open.alarm.role == Role::Administrator);
+        super::until(&"an alarm", &handle, has_alarm).await;
+    });
 }
 
 /// btcd is such a node.
@@ -439,12 +535,7 @@ async fn a_node_without_address_search_looks_up_the_logs_utxos() {
     let node = Node::start(&log, respond).await;
     let (worker, _) = compare(&log, &institution, &node);
     let handle = worker.handle();
-    let gaps = || {
-        let open = |state: &State| {
-            state.reconciliation.open().map(|(_, open)| open.kind.gap()).collect::<Vec<_>>()
-        };
-        institution.house.bus.read(open)
-    };
+    let gaps = || open_gaps(&institution);
     let says_its_limit = || {
         let waiting = handle.waiting("reconciliation", LITECOIN);
         waiting.is_some_and(|waiting| waiting.reason.contains("finds no others"))

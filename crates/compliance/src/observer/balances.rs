@@ -14,7 +14,7 @@ use strongroom_domain::{
     observation::ChainFact,
     reconciliation::{About, DifferenceKind, Gap},
     reserves::Reserve,
-    transfer::{Attempts, Confirmed, Transfer},
+    transfer::{Confirmed, Transfer},
 };
 use strongroom_job_worker::{Log as _, Next, StepError, Wait, after};
 use strongroom_node_clients::{ScanResult, TransactionStatus, WalletScan};
@@ -83,11 +83,9 @@ impl Observer {
         if self.custody.now() < due {
             return Ok(Next::Wait(balances.wait(chain.network).until(due)));
         }
-        let booked = self.custody.read(confirmed_transfers);
         if let Some(result) = self.scan(chain).await? {
             if self.custody.now() >= after(balances.gaps_noted_at, self.pause_before_alarm()) {
-                let unbooked = self.unbooked_spending(chain, &result, &booked).await?;
-                self.custody.read(|state| balances.note_gaps(state, &result, &unbooked));
+                self.custody.read(|state| balances.note_gaps(state, &result));
                 balances.gaps_noted_at = self.custody.now();
             }
             for (fact, content, claim) in &claims {
@@ -127,51 +125,6 @@ impl Observer {
     /// The time between two comparisons that count towards an alarm.
     fn pause_before_alarm(&self) -> Duration {
         self.settings.alarm_after() / (LOOKS_BEFORE_ALARM - 1)
-    }
-
-    /// Adds up what our own transactions have taken out of accounts, although the log hadn't booked them when the scan
-    /// began. It books a payment some seconds after its block, and the fee of a cancellation only once that is settled.
-    /// Only transactions in a block count, because the server could keep a large one waiting to hide a loss.
-    async fn unbooked_spending(
-        &self,
-        chain: &Chain,
-        result: &ScanResult,
-        booked: &BTreeSet<TransferId>,
-    ) -> Result<BTreeMap<About, u128>, StepError> {
-        let mut spending = BTreeMap::<About, u128>::new();
-        // For UTXOs, the comparison itself allows for this.
-        let lacks_money =
-            result.balances.iter().any(|balance| matches!(balance.gap(), Gap::Less(_)));
-        if !lacks_money || chain.network.funds().has_utxos() {
-            return Ok(spending);
-        }
-        let transfers: Vec<Attempts> = self.custody.read(|state| {
-            let unbooked = state.open_transfers.difference(booked);
-            let attempts = unbooked.filter_map(|id| state.transfers.get(id)?.watched());
-            attempts
-                .filter(|attempts| attempts.request.intent.network() == chain.network)
-                .cloned()
-                .collect()
-        });
-        for Attempts { request, complete, .. } in &transfers {
-            let intent = &request.intent;
-            let mut add = |asset, amount: Amount| {
-                let sum = spending.entry(About::Balance(intent.wallet, asset)).or_default();
-                *sum = sum.saturating_add(amount.units());
-            };
-            let stays_in_wallet =
-                request.internal.as_ref().is_some_and(|internal| internal.to == intent.wallet);
-            for attempt in complete.values() {
-                let status =
-                    chain.node.status(&attempt.signed.transaction, result.block.height).await?;
-                let TransactionStatus::InBlock(block) = status else { continue };
-                add(chain.network.native_asset(), block.cost.unwrap_or(attempt.authorised.fee));
-                if block.succeeded && attempt.returns.is_none() && !stays_in_wallet {
-                    add(intent.asset, intent.amount);
-                }
-            }
-        }
-        Ok(spending)
     }
 
     /// Returns the facts about balances that wait for this observer, with the hash of what the log says about each.
@@ -215,7 +168,7 @@ impl Observer {
         let Some(mut scan) = scan else { return Ok(None) };
         let busy = || StepError::Unavailable("the node is busy with another scan".to_owned());
         let (holdings, _) = scan.answer.as_mut().await?.ok_or_else(busy)?;
-        Ok(Some(scan.compare(&self.custody, holdings, confirmations)))
+        Ok(Some(scan.compare(&self.custody, holdings, confirmations).await?))
     }
 
     /// Whether the chain has each confirmed payment of the wallet that observers haven't signed yet. A false one would lower
@@ -295,7 +248,11 @@ impl SeenGap {
             GapStatus::Alarming | GapStatus::Recorded if is_recorded && before.gap == gap => {
                 GapStatus::Recorded
             }
-            // The alarm keeps its first amount, so that it isn't sent again after each comparison.
+            // A new amount is a new alarm. Otherwise an alarm about one wei would stand for any later theft.
+            GapStatus::Alarming if !is_recorded && has_doubled(before.gap, gap) => {
+                GapStatus::Alarming
+            }
+            // The alarm keeps its amount, so that it isn't sent again after each comparison.
             GapStatus::Alarming if !is_recorded => return before,
             GapStatus::Alarming | GapStatus::Recorded => return new,
         };
@@ -303,23 +260,21 @@ impl SeenGap {
     }
 }
 
-/// Returns the payments that the log has booked, but not yet settled.
-fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
-    let is_confirmed =
-        |id: &TransferId| matches!(state.transfers.get(id), Some(Transfer::Confirmed(_)));
-    state.open_transfers.iter().copied().filter(is_confirmed).collect()
+/// Whether a shortfall has at least doubled.
+fn has_doubled(before: Gap, now: Gap) -> bool {
+    let shortfalls = before.shortfall().zip(now.shortfall());
+    shortfalls.is_some_and(|(before, now)| now >= before.saturating_add(before))
 }
 
 impl BalancesMemory {
-    /// `unbooked` is what our own transactions explain of missing money.
-    fn note_gaps(&mut self, state: &State, result: &ScanResult, unbooked: &BTreeMap<About, u128>) {
+    fn note_gaps(&mut self, state: &State, result: &ScanResult) {
         let seen_gap = |balance: &DifferenceKind| {
             let about = balance.about();
             let before = self.gaps.get(&about).copied();
-            let seen = match (balance.gap(), unbooked.get(&about)) {
+            let seen = match (balance.gap(), result.unbooked.get(&about)) {
                 (Gap::None, _) => None,
                 // The true gap is unknown at the moment, so one that had its alarm stays as it was.
-                (Gap::Less(missing), Some(spent)) if missing.units() <= *spent => {
+                (Gap::Less(missing), Some(spent)) if missing <= *spent => {
                     before.filter(|before| !matches!(before.status, GapStatus::New(_)))
                 }
                 (gap @ (Gap::Less(_) | Gap::More(_)), _) => {
@@ -392,6 +347,15 @@ mod tests {
         assert_eq!(status_after(&looks[..2]), GapStatus::New(2));
         assert_eq!(status_after(&looks[..3]), GapStatus::Alarming);
         assert_eq!(status_after(&looks), GapStatus::Alarming);
+    }
+
+    #[test]
+    fn an_open_alarm_does_not_hide_a_larger_loss() {
+        let shortfall = |units| Gap::Less(Amount::new(units));
+        let open = Some(SeenGap { gap: shortfall(10), status: GapStatus::Alarming });
+        assert_eq!(SeenGap::updated(open, shortfall(11), false).gap, shortfall(10));
+        let grown = SeenGap::updated(open, shortfall(5_000), false);
+        assert_eq!((grown.gap, grown.status), (shortfall(5_000), GapStatus::Alarming));
     }
 
     #[test]

@@ -4,7 +4,9 @@
 #[cfg(test)]
 mod tests;
 
-use crate::{Answer, ChainNode, Held, Holdings, Items, ReadState, ScanScope};
+use crate::{
+    Answer, ChainNode, Held, Holdings, Items, NodeError, ReadState, ScanScope, TransactionStatus,
+};
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap},
     ops::Bound,
@@ -13,7 +15,8 @@ use std::{
 use strongroom_domain::{
     AccountId, Address, Amount, Asset, DepositId, Network, State, Sums, TransferId, WalletId,
     deposit::{BlockRef, Deposit, DepositSeen},
-    reconciliation::DifferenceKind,
+    reconciliation::{About, DifferenceKind},
+    transfer::{Attempts, Transfer},
     wallet::{ChainAccount, Coin, Coins, Funds, OutPoint},
 };
 use tokio::task::yield_now;
@@ -21,6 +24,10 @@ use tokio::task::yield_now;
 /// A node's search for everything at the addresses of a network's wallets. For UTXOs it reads its whole chain, and
 /// continues to do so even if this is dropped.
 pub struct WalletScan {
+    network: Network,
+    node: Arc<dyn ChainNode>,
+    /// The unsettled transfers that the log had already booked when the search began.
+    booked: BTreeSet<TransferId>,
     /// What the log knew when the search began.
     recorded: BTreeMap<WalletId, RecordedFunds>,
     /// The wallet of each address.
@@ -40,6 +47,9 @@ pub struct ScanResult {
     pub on_chain: BTreeMap<(WalletId, Asset), Amount>,
     /// See [`Holdings::unreadable`].
     pub unreadable: BTreeSet<Asset>,
+    /// How much of a shortfall our own transactions can explain, because they are in `block` or below, but the log
+    /// had not booked them when the search began. Empty for UTXOs, where `balances` already allows for this.
+    pub unbooked: BTreeMap<About, Amount>,
 }
 
 impl WalletScan {
@@ -56,6 +66,7 @@ impl WalletScan {
             ids.filter(|id| state.network_of(*id) == Some(network)).collect()
         });
         let tokens = log.read_state(State::tokens);
+        let booked = log.read_state(confirmed_transfers);
         let mut owners = HashMap::new();
         let mut recorded = BTreeMap::new();
         let mut items = Items::new();
@@ -72,34 +83,100 @@ impl WalletScan {
         let addresses: Vec<Address> = owners.keys().cloned().collect();
         let coins: Vec<OutPoint> =
             recorded.values().flat_map(RecordedFunds::outpoints).cloned().collect();
+        let scanner = Arc::clone(&node);
         let answer: Answer<'static, _> = Box::pin(async move {
-            if let Some(holdings) = node.look_up(&coins).await? {
+            if let Some(holdings) = scanner.look_up(&coins).await? {
                 return Ok(Some((holdings, true)));
             }
             let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
-            Ok(node.holdings(scope).await?.map(|holdings| (holdings, false)))
+            Ok(scanner.holdings(scope).await?.map(|holdings| (holdings, false)))
         });
-        Some(Self { recorded, owners, answer })
+        Some(Self { network, node, booked, recorded, owners, answer })
     }
 
     /// Compares the node's answer with the log. A UTXO that the log lacks counts once it has `required` confirmations.
-    pub fn compare(self, log: &impl ReadState, holdings: Holdings, required: u32) -> ScanResult {
+    pub async fn compare(
+        self,
+        log: &impl ReadState,
+        holdings: Holdings,
+        required: u32,
+    ) -> Result<ScanResult, NodeError> {
+        let Self { network, node, booked, recorded, owners, .. } = self;
         let Holdings { at: block, held, unreadable } = holdings;
         let mut by_wallet: BTreeMap<WalletId, Vec<Held>> = BTreeMap::new();
         for held in held {
-            if let Some(wallet) = self.owners.get(&held.address) {
+            if let Some(wallet) = owners.get(&held.address) {
                 by_wallet.entry(*wallet).or_default().push(held);
             }
         }
-        let compare = |(id, recorded): (&WalletId, &RecordedFunds)| {
-            let held = by_wallet.get(id).map(Vec::as_slice).unwrap_or_default();
-            recorded.compare(*id, held, required, &block, |outpoint| {
-                log.read_state(|state| is_recorded(state, *id, outpoint))
-            })
-        };
-        let balances = self.recorded.iter().flat_map(compare).collect();
-        ScanResult { block, balances, on_chain: totals(&by_wallet), unreadable }
+        let mut balances = Vec::new();
+        for (id, mut funds) in recorded {
+            let held = by_wallet.get(&id).map(Vec::as_slice).unwrap_or_default();
+            funds
+                .mark_spent(held, |outpoint| log.read_state(|state| is_spent(state, id, outpoint)));
+            balances.extend(funds.compare(id, held, required, &block, |outpoint| {
+                log.read_state(|state| is_recorded(state, id, outpoint))
+            }));
+        }
+        let has_shortfall = balances.iter().any(|balance| balance.gap().shortfall().is_some());
+        let mut unbooked = BTreeMap::new();
+        if has_shortfall && !network.funds().has_utxos() {
+            let transfers = log.read_state(|state| unbooked_transfers(state, network, &booked));
+            unbooked = spending(node.as_ref(), &transfers, block.height).await?;
+        }
+        Ok(ScanResult { block, balances, on_chain: totals(&by_wallet), unreadable, unbooked })
     }
+}
+
+/// Returns the transfers that the log has booked, but not yet settled.
+fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
+    let is_confirmed =
+        |id: &TransferId| matches!(state.transfers.get(id), Some(Transfer::Confirmed(_)));
+    state.open_transfers.iter().copied().filter(is_confirmed).collect()
+}
+
+/// Returns the attempts of the network's open transfers, except for those in `booked`.
+fn unbooked_transfers(
+    state: &State,
+    network: Network,
+    booked: &BTreeSet<TransferId>,
+) -> Vec<Attempts> {
+    let unbooked = state.open_transfers.difference(booked);
+    let attempts = unbooked.filter_map(|id| state.transfers.get(id)?.watched());
+    attempts.filter(|attempts| attempts.request.intent.network() == network).cloned().collect()
+}
+
+/// Adds up what these transfers have taken out of wallets, up to the block at `height`. The log books a withdrawal some
+/// seconds after its block, and the fee of a cancellation only once that is finalized.
+///
+/// Pending transactions and those in later blocks don't count, because they haven't lowered the compared balances: a
+/// steady stream of them would hide a loss of their size.
+async fn spending(
+    node: &dyn ChainNode,
+    transfers: &[Attempts],
+    height: u64,
+) -> Result<BTreeMap<About, Amount>, NodeError> {
+    let mut spending = BTreeMap::new();
+    for Attempts { request, complete, .. } in transfers {
+        let intent = &request.intent;
+        let mut spend = |asset, amount| {
+            add(spending.entry(About::Balance(intent.wallet, asset)).or_default(), amount);
+        };
+        let stays_in_wallet =
+            request.internal.as_ref().is_some_and(|internal| internal.to == intent.wallet);
+        for attempt in complete.values() {
+            let status = node.status(&attempt.signed.transaction, height).await?;
+            let TransactionStatus::InBlock(block) = status else { continue };
+            if block.at.height > height {
+                continue;
+            }
+            spend(intent.network().native_asset(), block.cost.unwrap_or(attempt.authorised.fee));
+            if block.succeeded && attempt.returns.is_none() && !stays_in_wallet {
+                spend(intent.asset, intent.amount);
+            }
+        }
+    }
+    Ok(spending)
 }
 
 /// Copies a wallet's addresses, and what the log knows of its funds. Adds the items that may be there to `items`.
@@ -239,6 +316,21 @@ impl RecordedFunds {
             Self::Balances(_) => None,
         };
         coins.into_iter().flat_map(BTreeMap::keys)
+    }
+
+    /// Marks the UTXOs that the node didn't find because we have spent them since the copy. A busy wallet would
+    /// otherwise have a shortfall in every comparison.
+    fn mark_spent(&mut self, held: &[Held], is_spent: impl Fn(&OutPoint) -> bool) {
+        let Self::Coins(recorded) = self else { return };
+        let unspent: BTreeSet<_> = held.iter().filter_map(|held| held.outpoint.as_ref()).collect();
+        for (outpoint, (_, location)) in &mut recorded.coins {
+            if matches!(location, CoinLocation::OnChain)
+                && !unspent.contains(outpoint)
+                && is_spent(outpoint)
+            {
+                *location = CoinLocation::Spent;
+            }
+        }
     }
 
     /// Compares the copy with what a node found after `block`, for each asset. `is_recorded` says whether the
@@ -396,6 +488,16 @@ fn transactions(state: &State, transfer: TransferId) -> BTreeSet<&str> {
     let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
     let complete = attempts.into_iter().flat_map(|attempts| attempts.complete.values());
     complete.map(|attempt| attempt.signed.transaction.as_str()).collect()
+}
+
+/// Whether a UTXO of the wallet has since left the log, or is an input of a signed transaction.
+fn is_spent(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
+    let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
+    let coins = holding.and_then(|holding| holding.funds.coins().ok());
+    coins.filter(|coins| !coins.free.contains_key(outpoint)).is_some_and(|coins| {
+        let spender = coins.reserved.iter().find(|(_, reserved)| reserved.contains_key(outpoint));
+        spender.is_none_or(|(transfer, _)| !transactions(state, *transfer).is_empty())
+    })
 }
 
 /// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.

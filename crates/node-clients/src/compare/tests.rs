@@ -422,3 +422,14 @@ fn a_comparison_says_what_a_wallet_has_of_each_asset() {
     let expected = [((WALLET, ETH), Amount::new(900)), ((WALLET, usdc), Amount::new(40))];
     assert_eq!(on_chain, expected.into());
 }
+
+#[test]
+fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    book.coin(2, 70);
+    let mut recorded = book.recorded();
+    book.signed(1, &outpoint(9));
+    recorded.mark_spent(&[], |outpoint| is_spent(&book.0, WALLET, outpoint));
+    assert_eq!(book.compare(&recorded, &[]).gap(), Gap::Less(Amount::new(70)));
+}

@@ -397,7 +397,11 @@ mod tests {
             let block = Some(BlockRef { height: 9, hash: "09".repeat(32) });
             let at = Timestamp::default();
             let balances = Arc::new(balances);
-            counted(&open, network, &Compared { at, block, balances, liquidity: None })
+            counted(
+                &open,
+                network,
+                &Compared { at, next_due: at, block, balances, liquidity: None },
+            )
         };
         assert_eq!(look(None), []);
         let looked = look(Some(Amount::new(10)));

@@ -5,7 +5,11 @@ use std::sync::Arc;
 
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_commands::{deposits::Blocks, reconciliation::LastComparison, worker::Job as _};
+use strongroom_commands::{
+    deposits::Blocks,
+    reconciliation::{Coverage, LastComparison},
+    worker::Job as _,
+};
 use strongroom_domain::{
     ClientId, Command, DifferenceId, Digest, Network, State,
     charter::{Machine, Role, Signed},
@@ -259,6 +263,13 @@ impl Application {
             observers: self.bus().read(observer_statuses),
             unread_blocks: unread_blocks.collect(),
         }
+    }
+
+    /// Returns whether the chains held what the log says at the last comparisons.
+    pub fn coverage(&self) -> Coverage {
+        let last = self.0.parts.last_comparison.as_ref();
+        let now = self.bus().now();
+        self.bus().read(|state| Coverage::new(state, last, now))
     }
 
     async fn resolve_difference(

@@ -14,8 +14,11 @@
 //!
 //! Our own node is compared every minute. An alarm opens if it can hardly send, or can't receive.
 
+mod coverage;
 #[cfg(test)]
 mod tests;
+
+pub use coverage::Coverage;
 
 use crate::{
     Bus, ChainNodes,
@@ -87,6 +90,8 @@ pub struct LastComparison(Arc<Mutex<BTreeMap<Item, Option<Compared>>>>);
 #[derive(Clone)]
 pub struct Compared {
     pub at: Timestamp,
+    /// When the configured interval is over. The next comparison can come earlier.
+    pub next_due: Timestamp,
     /// The last block that was counted. `None` if no wallet was compared.
     pub block: Option<BlockRef>,
     pub balances: Arc<BTreeMap<(WalletId, Asset), Balance>>,
@@ -255,7 +260,8 @@ impl Job for Reconciliation {
         }
         memory.gaps = gaps;
         let now = self.bus.now();
-        let compared = Compared { at: now, block, balances, liquidity };
+        let next_due = now.plus_seconds(self.every_s);
+        let compared = Compared { at: now, next_due, block, balances, liquidity };
         let due = now.plus_seconds(self.pause_s(item, &compared));
         self.last.lock().insert(*item, Some(compared));
         let wait = Wait::new(next.as_deref().unwrap_or(NEXT_COMPARISON)).until(due);

@@ -2,8 +2,8 @@
 
 use super::*;
 use strongroom_domain::{
-    Event, KeyId,
-    wallet::{Created, Tier, WalletEvent},
+    AddressPath, Event, KeyId,
+    wallet::{AddressDerived, Created, Tier, WalletEvent},
 };
 
 const WALLET: WalletId = WalletId(Uuid::from_u128(1));
@@ -82,4 +82,38 @@ fn unbooked_spending_reduces_a_shortfall_but_creates_no_surplus() {
     };
     let five = Amount::new(5);
     assert_eq!([35, 45, 55].map(gap), [Gap::Less(five), Gap::None, Gap::More(five)]);
+}
+
+#[test]
+fn coverage_needs_a_recent_comparison_without_a_shortfall() {
+    let network = Network::ETHEREUM_DEV;
+    let asset = network.native_asset();
+    let mut state = State::default();
+    let created = Created { network, key: KeyId(Uuid::from_u128(4)), tier: Tier::Hot };
+    let address = "0x01".parse().unwrap();
+    let derived = AddressDerived { address, path: AddressPath::OWN, account: None };
+    for event in [WalletEvent::from(created), WalletEvent::from(derived)] {
+        state.apply(Stream::Wallet(WALLET), &Event::from(event), Timestamp::EPOCH).unwrap();
+    }
+    let at = Timestamp::EPOCH;
+    let coverage = |missing, age_s| {
+        let balance = Balance { chain: Amount::new(40), missing };
+        let compared = Compared {
+            at,
+            next_due: at.plus_seconds(3_600),
+            block: Some(BlockRef { height: 7, hash: "07".repeat(32) }),
+            balances: Arc::new([((WALLET, asset), balance)].into()),
+            liquidity: None,
+        };
+        let last = LastComparison::new(&ChainNodes::new());
+        last.lock().insert(Item::Chain(network), Some(compared));
+        Coverage::new(&state, Some(&last), at.plus_seconds(age_s))
+    };
+    let covered = Coverage { compared_at: Some(at), ..Coverage::default() };
+    let unverified = Coverage { unverified: [network].into(), ..covered.clone() };
+    assert_eq!(coverage(Some(Amount::ZERO), 7_200), covered);
+    assert_eq!(coverage(Some(Amount::ZERO), 7_201), unverified);
+    assert_eq!(coverage(None, 0), unverified);
+    assert_eq!(coverage(Some(Amount::new(10)), 0).shortfalls, [(asset, Amount::new(10))].into());
+    assert_eq!(Coverage::new(&state, None, at), Coverage { compared_at: None, ..unverified });
 }

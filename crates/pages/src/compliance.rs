@@ -14,18 +14,19 @@ use strongroom_projections::{
 };
 
 use crate::{
+    coverage::coverage_sentence,
     escape::Markup,
     format::{self, time},
     frame::{Page, PageContext},
-    overview::{asset_totals, uncovered},
+    overview::asset_totals,
 };
 
 #[derive(Template)]
 #[template(path = "compliance.html")]
 struct Compliance<'a> {
     context: &'a PageContext,
-    /// The assets of which less is held than owed.
-    uncovered: String,
+    /// The sentence that says whether client assets are covered.
+    coverage: Markup,
     /// The results of the controls, or why they are missing.
     report: Result<&'a EvidenceReport, &'a Failure>,
     /// The newest proof of reserves.
@@ -67,7 +68,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let report = context.application.controls();
     let page = Compliance {
         context: &context,
-        uncovered: uncovered(&asset_totals(&context).await?),
+        coverage: coverage_sentence(&context, &asset_totals(&context).await?),
         report: report.as_deref(),
         proof: context.newest(&RESERVES, Filter::default(), 1).await?.pop(),
     };

@@ -28,6 +28,7 @@ mod client;
 mod client_statement;
 mod clients;
 mod compliance;
+mod coverage;
 mod day;
 mod decisions;
 mod deposit;

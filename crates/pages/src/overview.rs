@@ -13,6 +13,7 @@ use strongroom_projections::{DEPOSITS, FREEZES, Filter, Row};
 use crate::{
     cells,
     chart::chart,
+    coverage::coverage_sentence,
     deposits::is_held,
     escape::Markup,
     format::{self, Tone, full_amount, joined, link, plain, state_as, thousandths, value},
@@ -39,10 +40,8 @@ const STAGES: [(&str, &[&str]); 5] = [
 #[template(path = "overview.html")]
 struct Overview<'a> {
     context: &'a PageContext,
-    /// The assets of which less is held than owed.
-    uncovered: String,
-    /// Whether debits equal credits in each asset.
-    is_balanced: bool,
+    /// The sentence that says whether client assets are covered.
+    coverage: Markup,
     /// The sentence about freezes. Empty if there are none.
     frozen: String,
     /// Empty once all are done, or something was deposited.
@@ -93,7 +92,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let charted: BTreeSet<_> = totals.iter().map(|total| total.asset.without_item()).collect();
     let chart = chart(&context, &charted).await?;
     let deposits = deposits_figure(&context).await?;
-    let uncovered = uncovered(&totals);
+    let coverage = coverage_sentence(&context, &totals);
     let held_value = priced_value(&context, &totals);
     // What is wrong comes first, and then what is worth most.
     totals.sort_by_cached_key(|total| {
@@ -101,8 +100,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     });
     let page = Overview {
         context: &context,
-        uncovered,
-        is_balanced: totals.iter().all(|total| total.is_balanced),
+        coverage,
         frozen: frozen_sentence(&context, &freezes),
         first_steps: if totals.is_empty() { first_steps(&context) } else { Vec::new() },
         figures: [
@@ -175,13 +173,6 @@ fn priced_value(context: &PageContext, totals: &[AssetTotals]) -> Option<Amount>
 }
 
 fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
-    let coverage = if totals.iter().any(|total| total.held < total.owed) {
-        "Wallets hold less than is owed."
-    } else if totals.iter().all(|total| total.held == total.owed) {
-        "Wallets hold exactly what is owed."
-    } else {
-        "Wallets hold more than is owed."
-    };
     let held: Vec<_> = totals.iter().filter(|total| !total.held.is_zero()).collect();
     let unpriced = held.iter().filter(|total| context.valuation(total.held, total.asset).is_none());
     let unpriced = unpriced.count();
@@ -197,7 +188,7 @@ fn held_figure(context: &PageContext, totals: &[AssetTotals]) -> Figure {
         tone: None,
         number: held_value.map_or_else(|| held.len().to_string(), value),
         unit: held_value.map_or_else(|| assets_unit.to_owned(), |_| context.currency.clone()),
-        note: plain(&format!("{coverage}{prices}")),
+        note: plain(&format!("According to the log.{prices}")),
     }
 }
 

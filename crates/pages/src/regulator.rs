@@ -11,10 +11,11 @@ use strongroom_projections::{Filter, POLICIES, RESERVES, evidence::EvidenceRepor
 
 use crate::{
     compliance::{Exception, confirmed_clauses, exception_count, exceptions, sections},
+    coverage::coverage_sentence,
     escape::Markup,
     format::{self, full_time},
     frame::{Page, PageContext},
-    overview::{AssetTotals, asset_totals, uncovered},
+    overview::{AssetTotals, asset_totals},
     people::has_role,
     reserves::Sealed,
 };
@@ -25,8 +26,8 @@ struct RegulatorPage<'a> {
     context: &'a PageContext,
     report: &'a EvidenceReport,
     assets: Vec<AssetTotals>,
-    /// The assets of which less is held than owed.
-    uncovered: String,
+    /// The sentence that says whether client assets are covered.
+    coverage: Markup,
     /// The newest proof of reserves.
     proof: Option<Sealed<'a>>,
     exceptions: Vec<Exception<'a>>,
@@ -63,7 +64,7 @@ pub(super) async fn page(context: PageContext) -> Result<Page, Problem> {
     let page = RegulatorPage {
         context: &context,
         report: &report,
-        uncovered: uncovered(&assets),
+        coverage: coverage_sentence(&context, &assets),
         assets,
         proof,
         exceptions,

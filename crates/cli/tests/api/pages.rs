@@ -4,10 +4,16 @@ use std::{path::Path, time::Instant};
 
 use serde_json::{Value, json};
 use strongroom_commands::Request;
-use strongroom_domain::{Actor, Command, Network, charter::Role, proposal::Subject};
+use strongroom_domain::{
+    Actor, Amount, Command, DifferenceId, Network,
+    charter::Role,
+    deposit::BlockRef,
+    proposal::Subject,
+    reconciliation::{DifferenceFound, DifferenceKind},
+};
 use strongroom_projections::TRANSFERS;
 
-use crate::house::{House, PEOPLE, approve, payment, say};
+use crate::house::{House, PEOPLE, approve, payment, person, say};
 
 #[tokio::test]
 async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
@@ -320,4 +326,34 @@ async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
     assert!(read("/wallets/new?network=tron-nile").await.contains(&warning));
     assert!(!read("/wallets/new?network=litecoin-regtest").await.contains("is a preview"));
     server.stop().await;
+}
+
+#[tokio::test]
+async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
+    let house = House::new();
+    let all_pages_say = async |expected: &str| {
+        let server = house.serve().await;
+        for path in ["/", "/compliance"] {
+            let page = server.raw(path, Some(&house.token("eve"))).await.text();
+            assert!(page.contains(expected) && !page.contains("are covered"), "{page}");
+        }
+        server.stop().await;
+    };
+    all_pages_say("not verified on chain").await;
+
+    let kind = DifferenceKind::Balance {
+        wallet: house.wallet,
+        asset: Network::LITECOIN_REGTEST.native_asset(),
+        ledger: Amount::new(100_000_000),
+        chain: Amount::new(25_000_000),
+        address: None,
+        block: BlockRef { height: 110, hash: "ef".repeat(32) },
+    };
+    let difference = DifferenceId(uuid::Uuid::now_v7());
+    let command =
+        Command::FindDifference(DifferenceFound { difference, kind, owner: person("eve") });
+    house.with_bus(async move |bus| {
+        bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+    });
+    all_pages_say("Shortfall: wallets hold 0.75").await;
 }

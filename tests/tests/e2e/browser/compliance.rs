@@ -26,11 +26,11 @@ fn an_auditor_verifies_receipts_in_the_browser() {
     house.enrol(&browser, &secret, "eve");
     auditor.wait("/controls", TIMEOUT, |report| report["controls"].is_array());
     let empty = [
-        ("/compliance", "Wallets hold at least what clients are owed."),
+        ("/compliance", "No client has deposited anything yet."),
         ("/compliance/clearances", "Compliance refused nothing."),
         ("/compliance/reserves", "There is no proof of reserves yet."),
         ("/compliance/reports", "Reports"),
-        ("/compliance/report", "Wallets hold at least what clients are owed"),
+        ("/compliance/report", "No client has deposited anything yet."),
         ("/receipts", "Verify a receipt"),
     ];
     reads(&house, &browser, &empty);

@@ -52,7 +52,7 @@ fn a_newcomer_sees_what_is_held_and_creates_a_wallet() {
 
     house.strongroom.deposit(&desk.custody(NETWORK), ODD_AMOUNT);
     browser.goto(&house.at("/"));
-    browser.await_text("h1", "All client assets are covered.");
+    browser.await_text("h1", "Balances are not verified on chain");
     await_usable("0.5123");
     println!("clicks: see how much is held 0");
     browser.close(&[]);

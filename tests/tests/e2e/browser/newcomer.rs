@@ -111,7 +111,7 @@ fn looks_around(house: &House, link: &str) {
     browser.tab_to("button[value='look']");
     browser.press(Key::Enter);
     browser.await_path("/");
-    browser.await_text("h1", "All client assets are covered.");
+    browser.await_text("h1", "Balances are not verified on chain");
     browser.goto(&house.at("/passkey"));
     browser.await_text("h1", "Create your passkey");
     assert_fits(&browser);
@@ -120,7 +120,7 @@ fn looks_around(house: &House, link: &str) {
     browser.tab_to("#on");
     browser.press(Key::Enter);
     browser.await_path("/");
-    browser.await_text("h1", "All client assets are covered.");
+    browser.await_text("h1", "Balances are not verified on chain");
     browser.goto(&house.at("/withdrawals"));
     assert_fits(&browser);
     browser.await_text("main", NETWORK.symbol());

@@ -1,0 +1,74 @@
+//! Whether the chains hold what the log says, as far as reconciliation knows. The log alone can't tell: its two sides
+//! still agree after a theft.
+
+use super::{Compared, LastComparison};
+use std::collections::{BTreeMap, BTreeSet};
+use strongroom_domain::{
+    Amount, Asset, Network, State, Timestamp, WalletId, reconciliation::DifferenceKind,
+};
+
+/// How long a comparison stays recent after the next one is due, in seconds. A scan takes minutes on a mainnet.
+const GRACE_S: u64 = 3_600;
+
+/// The result of the last on-chain comparisons. Wallets hold what the log says only if `shortfalls` and `unverified`
+/// are both empty.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct Coverage {
+    /// How much less of each asset the chains hold than the log, in base units. Includes open differences, and
+    /// shortfalls that were explained but are still there.
+    pub shortfalls: BTreeMap<Asset, Amount>,
+    /// The networks with wallets that have no recent comparison, or a shortfall that the next one must confirm.
+    pub unverified: BTreeSet<Network>,
+    /// The time of the oldest of the networks' last comparisons. `None` if any network has none, or no wallet has an
+    /// address yet.
+    pub compared_at: Option<Timestamp>,
+}
+
+impl Coverage {
+    /// Combines the log's open differences with the last comparisons. `last` is `None` if reconciliation is off.
+    pub fn new(state: &State, last: Option<&LastComparison>, now: Timestamp) -> Self {
+        let wallets = state.wallets.values().filter_map(|wallet| wallet.holding().ok());
+        let in_use = wallets.filter(|wallet| !wallet.addresses.is_empty());
+        let networks: BTreeSet<_> = in_use.map(|wallet| wallet.network).collect();
+        let comparison = |network| last?.of(network).filter(|compared| compared.block.is_some());
+        let comparisons: BTreeMap<_, _> =
+            networks.into_iter().map(|network| (network, comparison(network))).collect();
+        let is_conclusive = |compared: &Compared| {
+            now <= compared.next_due.plus_seconds(GRACE_S) && !compared.has_unconfirmed_shortfall()
+        };
+        let unverified = comparisons
+            .iter()
+            .filter(|(_, compared)| !compared.as_ref().is_some_and(is_conclusive));
+        // `None` sorts first.
+        let times = comparisons.values().map(|compared| Some(compared.as_ref()?.at));
+        Self {
+            shortfalls: shortfalls(state, comparisons.values().flatten()),
+            unverified: unverified.map(|(network, _)| *network).collect(),
+            compared_at: times.min().flatten(),
+        }
+    }
+}
+
+/// Adds up each wallet's largest known shortfall by asset. A surplus in another wallet doesn't offset it.
+fn shortfalls<'a>(
+    state: &State,
+    comparisons: impl Iterator<Item = &'a Compared>,
+) -> BTreeMap<Asset, Amount> {
+    let recorded = state.reconciliation.open().filter_map(|(_, difference)| {
+        let DifferenceKind::Balance { wallet, asset, .. } = difference.kind else { return None };
+        Some(((wallet, asset), difference.kind.gap().shortfall()?))
+    });
+    let balances = comparisons.flat_map(|compared| compared.balances.iter());
+    let measured = balances.filter_map(|(key, balance)| Some((*key, balance.missing?)));
+    let mut by_wallet = BTreeMap::<(WalletId, Asset), Amount>::new();
+    for (key, missing) in recorded.chain(measured).filter(|(_, missing)| !missing.is_zero()) {
+        let largest = by_wallet.entry(key).or_default();
+        *largest = missing.max(*largest);
+    }
+    let mut by_asset = BTreeMap::<Asset, Amount>::new();
+    for ((_, asset), missing) in by_wallet {
+        let total = by_asset.entry(asset).or_default();
+        *total = total.saturating_add(missing);
+    }
+    by_asset
+}

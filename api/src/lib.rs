@@ -34,6 +34,7 @@ pub mod mail;
 pub mod names;
 pub mod reports;
 pub mod rest;
+pub mod scan_cursors;
 pub mod sign_in;
 mod slots;
 pub mod state;

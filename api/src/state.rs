@@ -106,13 +106,18 @@ impl ServerState {
         Ok(renamed.map_err(|error| OpenError::Unavailable(error.to_string()))?)
     }
 
-    /// Makes this state equal to `source`, all at once. The values stay encrypted.
-    pub async fn mirror(&self, source: &Self) -> Result<(), StateError> {
+    /// Returns all values as they are at one moment, still encrypted.
+    pub async fn export(&self) -> Result<Vec<StoredValue>, StateError> {
+        Ok(self.values.list("").await?)
+    }
+
+    /// Replaces all values with those of an [export](Self::export), all at once.
+    pub async fn mirror(&self, source: &[StoredValue]) -> Result<(), StateError> {
         loop {
             let old = self.values.list("").await?.into_iter();
             let mut old: BTreeMap<_, _> = old.map(|stored| (stored.key.clone(), stored)).collect();
             let mut changes = Vec::new();
-            for stored in source.values.list("").await? {
+            for stored in source.iter().cloned() {
                 match old.remove(&stored.key) {
                     None => changes.push(Change::create(stored.key, stored.value)),
                     Some(before) if before.value == stored.value => {}

@@ -4,6 +4,7 @@
 
 pub mod approving;
 pub mod browser;
+pub mod cursors;
 pub mod custodian;
 pub mod deployment;
 pub mod founding;

@@ -217,6 +217,7 @@ const API_MODULES: &[&str] = &[
     "webhooks",
     "names",
     "access",
+    "scan_cursors",
     "state",
     "clock",
 ];

@@ -3,7 +3,7 @@
 //! undoes a confirmed payment, and when none is expected any more. The domain decides whose a
 //! deposit is and when it is final.
 //!
-//! Which blocks were read is a note beside the log ([`Cursor`]) that may be lost or stale. Blocks are
+//! Which blocks were read is kept in the servers' shared state ([`Cursor`]), and may be lost or stale. Blocks are
 //! then read again, which changes nothing, because a deposit's id is derived from its place on the
 //! chain.
 //!
@@ -31,7 +31,7 @@ mod skipped;
 mod tests;
 mod trail;
 
-pub use cursor::{Cursor, CursorFolder};
+pub use cursor::{Cursor, CursorStore};
 
 use self::{
     recent::{RecentDeposits, confirmed_payments, is_settled, seen_on_chain, settled_after},
@@ -46,7 +46,7 @@ use crate::{
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{
-    Actor, Command, DepositId, Network, State, TransferId, can_credit,
+    Actor, Command, DepositId, Network, Position, State, TransferId, can_credit,
     charter::Role,
     deposit::{BlockRef, Deposit, DepositSeen},
     missing_observers,
@@ -66,12 +66,14 @@ const MAX_PARALLEL_COMMANDS: usize = 32;
 /// A block is skipped after so many failures in a row, which take 20 seconds or more. Many nodes are
 /// behind for some seconds.
 const MAX_FAILURES: u32 = 8;
+/// How often the job checks whether an operator has requested a rescan.
+const RESCAN_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The job. Its items are the networks that have a node.
 pub struct Blocks {
     pub bus: Bus,
     pub nodes: Arc<ChainNodes>,
-    pub cursors: CursorFolder,
+    pub cursors: Arc<dyn CursorStore>,
     /// Where to begin without a cursor: at most the height of the tip when the network's first
     /// wallet was created. The default, 0, is always right, but slow.
     pub birth_heights: BTreeMap<Network, u64>,
@@ -93,6 +95,8 @@ pub struct ChainMemory {
     recent: RecentDeposits,
     /// The tip at which nothing was left to do.
     finished_tip: Option<BlockRef>,
+    /// When to check for a requested rescan.
+    next_rescan_poll: Instant,
 }
 
 impl Job for Blocks {
@@ -182,8 +186,15 @@ impl Reader<'_> {
         };
         let memory = match memory {
             Some(memory) => memory,
-            None => memory.insert(self.restore_memory().await),
+            None => memory.insert(self.restore_memory().await?),
         };
+        if memory.next_rescan_poll <= Instant::now() {
+            memory.next_rescan_poll = Instant::now() + RESCAN_POLL_INTERVAL;
+            // New deposits don't wait for a rescan that can't start.
+            if let Err(error) = self.start_requested_rescan(memory).await {
+                tracing::warn!(network = %self.network, %error, "can't check for or start a rescan");
+            }
+        }
         if let Some(height) = memory.skipped.due(bus.now()) {
             self.read_skipped(memory, height).await?;
         }
@@ -229,44 +240,108 @@ impl Reader<'_> {
         self.credit(&mut memory.recent, tip).await?;
         // The log has the deposits now. After a crash before this, the blocks are read again.
         if memory.trail.last() != before.as_ref() {
-            self.save_cursor(memory);
+            self.try_save_cursor(memory).await;
         }
         memory.finished_tip = are_all_read.then(|| tip.clone());
         Ok(are_all_read)
     }
 
     /// Restores the job's memory from the cursor and the log's state, after a start of the server.
-    async fn restore_memory(&self) -> ChainMemory {
-        let birth = self.blocks.birth_heights.get(&self.network).copied().unwrap_or_default();
-        let cursor = self.trusted_cursor().await;
+    async fn restore_memory(&self) -> Result<ChainMemory, StepError> {
+        let birth = self.birth_height();
+        let cursor = self.trusted_cursor().await?;
         let skipped = cursor.as_ref().map(|cursor| cursor.skipped.clone()).unwrap_or_default();
         let trail = cursor.and_then(|cursor| Trail::resume(birth, &cursor.blocks));
         let trail = trail.unwrap_or_else(|| Trail::from_birth(birth));
-        // The chain may have changed while the server was down.
+        Ok(ChainMemory {
+            index: AddressIndex::new(self.network),
+            // The chain may have changed while the server was down.
+            recent: self.recent_deposits(&trail),
+            trail,
+            skipped,
+            failures: 0,
+            finished_tip: None,
+            next_rescan_poll: Instant::now(),
+        })
+    }
+
+    fn birth_height(&self) -> u64 {
+        self.blocks.birth_heights.get(&self.network).copied().unwrap_or_default()
+    }
+
+    fn recent_deposits(&self, trail: &Trail) -> RecentDeposits {
         let last = trail.last().map_or(0, |last| last.height);
-        let recent = self.bus().read(|state| RecentDeposits::of(state, self.network, last));
-        let index = AddressIndex::new(self.network);
-        ChainMemory { index, trail, skipped, failures: 0, recent, finished_tip: None }
+        self.bus().read(|state| RecentDeposits::of(state, self.network, last))
+    }
+
+    /// Moves the cursor back if an operator has requested a rescan. It never moves forward, which would skip deposits.
+    async fn start_requested_rescan(&self, memory: &mut ChainMemory) -> Result<(), StepError> {
+        let Blocks { cursors, nodes, .. } = self.blocks;
+        let network = self.network;
+        let birth = self.birth_height();
+        // A request below the birth height waits until the server restarts with the lowered one.
+        let Some(from) = cursors.requested_rescan(network).await?.filter(|from| *from >= birth)
+        else {
+            return Ok(());
+        };
+        if from < memory.trail.next() {
+            let mut parent = None;
+            if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
+                let missing = || StepError::Unavailable(format!("the node lacks block {height}"));
+                let hash = self.node.block_hash(height).await?.ok_or_else(missing)?;
+                parent = Some(BlockRef { height, hash });
+            }
+            // A running comparison could record the deposits that the rescan finds as a surplus, too.
+            if let Some(mut count) = nodes.late_blocks(network).await {
+                *count = count.saturating_add(1);
+                nodes.forget_tip(network);
+            }
+            memory.trail.rewind(from, parent);
+            memory.recent = self.recent_deposits(&memory.trail);
+            memory.failures = 0;
+            memory.finished_tip = None;
+            tracing::info!(%network, from, "rescanning for deposits");
+        }
+        // After a crash between these two, the rescan starts again.
+        self.save_cursor(memory).await?;
+        cursors.clear_rescan(network, from).await
     }
 
     const fn bus(&self) -> &Bus {
         &self.blocks.bus
     }
 
-    /// Returns the cursor if it was written beside this very log.
-    async fn trusted_cursor(&self) -> Option<Cursor> {
-        let cursor = self.blocks.cursors.load(self.network)?;
+    /// Returns the cursor if this log has every entry that was there when it was saved. An unavailable store or log is an
+    /// error, because starting without a cursor would overwrite it.
+    async fn trusted_cursor(&self) -> Result<Option<Cursor>, StepError> {
+        let Some(cursor) = self.blocks.cursors.load(self.network).await? else { return Ok(None) };
+        let log = self.bus().log();
         let position = cursor.log.position;
-        let entry = self.bus().log().read_from(position, 1).await.ok()?;
-        let entry = entry.first().filter(|record| record.entry.position == position)?;
-        (entry.leaf() == cursor.log.leaf).then_some(cursor)
+        if (Position::FIRST..=log.head().position).contains(&position) {
+            let entries = log.read_from(position, 1).await?;
+            if entries.first().is_some_and(|entry| entry.leaf() == cursor.log.leaf) {
+                return Ok(Some(cursor));
+            }
+        }
+        tracing::warn!(
+            network = %self.network,
+            "the scan cursor is ahead of the log or belongs to another one: rescanning from birth_height"
+        );
+        Ok(None)
     }
 
-    fn save_cursor(&self, memory: &ChainMemory) {
+    async fn save_cursor(&self, memory: &ChainMemory) -> Result<(), StepError> {
         let log = self.bus().log().head();
         let blocks = memory.trail.blocks();
         let skipped = memory.skipped.clone();
-        self.blocks.cursors.save(self.network, &Cursor { blocks, skipped, log });
+        self.blocks.cursors.save(self.network, Cursor { blocks, skipped, log }).await
+    }
+
+    /// Only logs a failure, because an older cursor just makes a restart read some blocks again.
+    async fn try_save_cursor(&self, memory: &ChainMemory) {
+        if let Err(error) = self.save_cursor(memory).await {
+            tracing::warn!(network = %self.network, %error, "can't save the scan cursor");
+        }
     }
 
     /// Reverses every deposit whose block the chain has replaced.
@@ -441,7 +516,7 @@ impl Reader<'_> {
                     nodes.forget_tip(self.network);
                 }
                 self.record_block(memory, &block).await?;
-                self.save_cursor(memory);
+                self.try_save_cursor(memory).await;
                 // Its deposits may have enough confirmations already.
                 memory.finished_tip = None;
             }

@@ -2,10 +2,10 @@
 //! for the next start. `tests/tests/e2e/deposits/` tests the rest on real nodes.
 
 use super::{
-    Cursor, CursorFolder, Skipped,
+    Skipped,
     trail::{MAX_BLOCKS, Trail},
 };
-use strongroom_domain::{Digest, Head, Network, Position, Timestamp, deposit::BlockRef};
+use strongroom_domain::{Timestamp, deposit::BlockRef};
 
 fn hash(number: u8) -> String {
     format!("{number:02x}").repeat(32)
@@ -52,8 +52,7 @@ fn a_trail_keeps_a_limited_number_of_blocks() {
     for height in 0..500 {
         trail.push(block(height, 0));
     }
-    assert_eq!(trail.blocks().len(), MAX_BLOCKS);
-    assert_eq!(trail.blocks()[0].height, 400);
+    assert_eq!(trail.blocks()[0].height, 500 - u64::try_from(MAX_BLOCKS).unwrap());
 }
 
 #[test]
@@ -94,31 +93,23 @@ fn new_unreadable_blocks_do_not_postpone_reconciliation() {
 }
 
 #[test]
-fn a_missing_or_damaged_cursor_is_ignored() {
-    let folder = tempfile::tempdir().unwrap();
-    let cursors = CursorFolder::new(folder.path().to_owned());
-    let network = Network::LITECOIN_REGTEST;
-    assert_eq!(cursors.load(network), None);
-    let log = Head { position: Position::new(3).unwrap(), leaf: Digest([4; 32]) };
-    let blocks = vec![block(12, 5)];
-    let mut skipped = Skipped::default();
-    skipped.fail(11, Timestamp::from_micros(7));
-    let cursor = Cursor { blocks, skipped, log };
-    cursors.save(network, &cursor);
-    assert_eq!(cursors.load(network), Some(cursor));
-    assert_eq!(cursors.load(Network::LITECOIN), None);
-    let file = folder.path().join("deposits-litecoin-regtest.cursor");
-    std::fs::write(&file, &std::fs::read(&file).unwrap()[..20]).unwrap();
-    assert_eq!(cursors.load(network), None);
+fn a_cursor_has_few_blocks_but_reaches_as_deep_as_the_trail() {
+    let mut trail = Trail::from_birth(0);
+    for height in 1..=100 {
+        trail.push(block(height, 1));
+    }
+    let heights: Vec<_> = trail.blocks().iter().map(|block| block.height).collect();
+    assert_eq!(heights, [1, 36, 68, 84, 92, 96, 98, 99, 100]);
 }
 
 #[test]
-fn a_cursor_that_cannot_be_saved_does_no_harm() {
-    let cursors = CursorFolder::new("/nonexistent".into());
-    let blocks = Vec::new();
-    let skipped = Skipped::default();
-    let log = Head::default();
-    let cursor = Cursor { blocks, skipped, log };
-    cursors.save(Network::ETHEREUM, &cursor);
-    assert_eq!(cursors.load(Network::ETHEREUM), None);
+fn a_rescan_begins_at_its_height_or_after_a_known_block() {
+    let next_after_rewind = |height: u64, parent| {
+        let mut trail = Trail::resume(7, &[block(50, 1), block(60, 2)]).unwrap();
+        trail.rewind(height, parent);
+        trail.next()
+    };
+    assert_eq!(next_after_rewind(55, Some(block(54, 3))), 51);
+    assert_eq!(next_after_rewind(20, Some(block(19, 3))), 20);
+    assert_eq!(next_after_rewind(7, None), 7);
 }

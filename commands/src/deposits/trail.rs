@@ -27,8 +27,15 @@ impl Trail {
         Some(trail)
     }
 
+    /// The blocks for a cursor, lowest first: the newest, the oldest, and those between them whose depth is a power of two.
+    /// That is enough to find a common ancestor after a reorg, and keeps the write after each block small.
     pub(super) fn blocks(&self) -> Vec<BlockRef> {
-        self.blocks.iter().cloned().collect()
+        let depths = (0..self.blocks.len()).rev();
+        let is_kept = |depth: usize| {
+            depth == 0 || depth.is_power_of_two() || depth.saturating_add(1) == self.blocks.len()
+        };
+        let kept = self.blocks.iter().zip(depths).filter(|(_, depth)| is_kept(*depth));
+        kept.map(|(block, _)| block.clone()).collect()
     }
 
     /// The height of the next block to read.
@@ -63,6 +70,15 @@ impl Trail {
     /// The highest block up to the tip's height.
     pub(super) fn last_up_to(&self, tip: u64) -> Option<&BlockRef> {
         self.blocks.iter().rev().find(|block| block.height <= tip)
+    }
+
+    /// Goes back so that the block at `height` is read again. `parent` is the block below it, or `None` at the birth height.
+    pub(super) fn rewind(&mut self, height: u64, parent: Option<BlockRef>) {
+        self.step_back_from(height);
+        // Remaining blocks are better, because they also reveal a reorg below `height`.
+        if self.blocks.is_empty() {
+            self.blocks.extend(parent);
+        }
     }
 
     /// Removes the block at this height and all higher ones, so that they are read again. If none

@@ -43,8 +43,8 @@ pub(super) struct BackUpServer {
 }
 
 impl BackUpServer {
-    /// The files are read before the log and written after it. So the backup's checkpoint never covers entries that its
-    /// log lacks, not even after a crash, and a folder with another history keeps everything that it has.
+    /// Files and state are read before the log and written after it. So the backup's checkpoint, scan cursors and webhook
+    /// positions are never ahead of its log, not even after a crash, and a folder with another history keeps everything that it has.
     pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
         let config = self.config.read()?;
         let directory = DataDirectory::open(&config.data)?;
@@ -70,9 +70,9 @@ impl BackUpServer {
             // Its lock also keeps a second backup out of the folder until this one is finished.
             let target = LogLocation::Sqlite(backup.log()).open(&Options::default()).await?;
             let before = target.head().position.get();
+            let state = configured_state(&config, &sealer).await?.export().await?;
             let head = catch_up(source.as_mut(), target.as_ref(), progress("backed up")).await;
             let head = head.map_err(|error| anyhow!("can't add the log to the backup: {error}"))?;
-            let state = configured_state(&config, &sealer).await?;
             backup_state(&backup, &sealer).await?.mirror(&state).await?;
             for (name, content) in &files {
                 write_durably(&self.folder.join(name), content, Existing::Replace)?;

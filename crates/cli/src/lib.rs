@@ -40,6 +40,7 @@ mod policy;
 mod policy_file;
 mod rehearsal;
 mod report;
+mod rescan;
 mod reserves;
 mod resumption;
 mod setup;
@@ -105,6 +106,8 @@ enum Command {
     Backup(backup::BackUpServer),
     /// Fill what is empty from a backup, and get later entries from the signers. Never overwrites anything.
     Restore(backup::RestoreServer),
+    /// Search a network's old blocks for deposits again. No deposit is credited twice. The server can run meanwhile.
+    Rescan(rescan::Rescan),
     /// Quarantine, release, enrol and retire signers.
     Signer(WithUserConfig<SignerCommand>),
     /// Create, list and revoke API tokens. The server can run meanwhile.
@@ -177,6 +180,7 @@ impl Command {
             Self::Identity(identity) => identity.run(say),
             Self::Backup(backup) => backup.run(say),
             Self::Restore(restore) => restore.run(say),
+            Self::Rescan(rescan) => rescan.run(say),
             Self::Signer(signer) => signer.command.run(&signer.config, say),
             Self::Token(token) => token.run(say),
             Self::Wallet(wallet) => wallet.command.run(&wallet.config, say),

@@ -180,7 +180,7 @@ impl Server {
             Arc::new(SignIn::open(&config.sign_in, listening_addresses.address(), parts).await?);
         let publishing = checkpoints::Publishing { board, file, keys: Arc::new(keys) };
         let Running { signers, checkpoints, nodes, last_comparison, controls } =
-            jobs::start(&config, &bus, &projections, &tls, publishing, &mut worker)?;
+            jobs::start(&config, &bus, &projections, &state, &tls, publishing, &mut worker)?;
         worker.wake_on(signers.changes(), Wakeup::Signers);
         drop(tls);
         worker.start(CopiedPasskeys(Arc::clone(&sign_in)));

@@ -17,7 +17,7 @@ use std::time::Duration;
 use strongroom_chains::{
     self as chains, Estimate, Planned, Quote, SignedTx, SigningPayload, ethereum, planner,
 };
-use strongroom_commands::deposits::{Blocks, CursorFolder};
+use strongroom_commands::deposits::Blocks;
 use strongroom_commands::moves::Moves;
 use strongroom_commands::signers::Signers;
 use strongroom_commands::transfer::{
@@ -35,12 +35,13 @@ use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
     Actor, Amount, Bytes, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
 };
+use strongroom_tests::cursors::MemoryCursors;
 use uuid::Uuid;
 
 /// A stand-in for a node, and where the server notes how far it has read.
 pub(crate) struct Node {
     pub(crate) address: SocketAddr,
-    cursors: tempfile::TempDir,
+    cursors: Arc<MemoryCursors>,
 }
 
 impl Node {
@@ -49,7 +50,7 @@ impl Node {
         respond: impl Fn(&Value) -> Value + Send + Sync + 'static,
     ) -> Self {
         let respond = move |_: &str, request: Value| respond(&request);
-        Self { address: http::serve(&log.faults, respond).await, cursors: super::folder() }
+        Self { address: http::serve(&log.faults, respond).await, cursors: Arc::default() }
     }
 
     /// Starts the job that sees new blocks.
@@ -57,7 +58,7 @@ impl Node {
         worker.start(Blocks {
             bus: bus.clone(),
             nodes: Arc::clone(nodes),
-            cursors: CursorFolder::new(self.cursors.path().to_owned()),
+            cursors: self.cursors.clone(),
             birth_heights: BTreeMap::new(),
             interval: Duration::from_secs(1),
             worker: worker.handle(),
@@ -158,13 +159,49 @@ fn a_block_that_a_node_lacks_stops_no_other() {
     });
 }
 
+/// At first the node leaves the deposit out of block 2.
+#[test]
+fn a_rescan_finds_a_missed_deposit_and_credits_no_other_twice() {
+    simulate(async {
+        let log = FaultyLog::new(&Arc::default());
+        let institution = found(&log).await;
+        let address = institution.funded(ETHEREUM, &[]).await.address;
+        let is_hidden = Arc::new(AtomicBool::new(true));
+        let hides = Arc::clone(&is_hidden);
+        let respond = move |request: &Value| {
+            let mut response = ethereum_node(request, &address);
+            if request["params"] == json!(["0x2", true]) && hides.load(Ordering::Relaxed) {
+                response["result"]["transactions"] = json!([]);
+            }
+            response
+        };
+        let node = Node::start(&log, respond).await;
+        let bus = &institution.house.bus;
+        let nodes = client(ETHEREUM, node.address);
+        let mut worker = Worker::new(bus);
+        node.watch(&nodes, bus, &mut worker);
+        let handle = worker.handle();
+        let is_at_tip = || nodes.recorded_tip(ETHEREUM).is_some();
+        until(&"the first scan", &handle, is_at_tip).await;
+        assert_eq!(credited(bus), 1);
+        is_hidden.store(false, Ordering::Relaxed);
+        // The first of these is above the cursor, so it changes nothing.
+        for (from, deposits) in [(9, 1), (2, 2), (0, 2)] {
+            node.cursors.rescans().insert(ETHEREUM, from);
+            until(&from, &handle, || node.cursors.rescans().is_empty() && is_at_tip()).await;
+            assert_eq!(credited(bus), deposits);
+        }
+        log.assert_counts(&[("deposit.seen", 2), ("deposit.credited", 2)]).await;
+    });
+}
+
 /// A quorum can credit the difference. So the deposit is neither credited too, nor lost if officers resolve it.
 #[test]
 fn a_skipped_block_waits_for_an_open_difference() {
     simulate(waits_for_a_difference(false));
 }
 
-/// A standby has no cursor, so it reads all blocks again, and its node has the one that the first server's lacked.
+/// A standby on KurrentDB has no cursor, so it reads all blocks again, and its node has the one that the first server's lacked.
 #[test]
 fn a_takeover_loses_no_deposit_in_an_open_difference() {
     simulate(waits_for_a_difference(true));
@@ -202,7 +239,7 @@ async fn waits_for_a_difference(is_takeover: bool) {
     run(Command::FindDifference(difference_found)).await;
     is_lost.store(false, Ordering::Relaxed);
     if is_takeover {
-        node.cursors = super::folder();
+        node.cursors = Arc::default();
     }
     let mut worker = Worker::new(&bus);
     node.watch(&client(ETHEREUM, node.address), &bus, &mut worker);

@@ -24,6 +24,7 @@ mod postgres;
 mod problems;
 mod programs;
 mod proofs;
+mod rescan;
 mod roles;
 mod security;
 mod sign_in;

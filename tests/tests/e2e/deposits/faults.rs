@@ -1,7 +1,7 @@
 //! Crashes of the deposit watcher and outages of its node. No deposit may be lost or credited
 //! twice.
 //!
-//! The watcher notes in a file beside the log, the *cursor*, which blocks it has read, and the log's
+//! The watcher notes in a record beside the log, the *cursor*, which blocks it has read, and the log's
 //! head at that time. The cursor only saves time: if it is lost or doesn't fit, blocks are read again,
 //! and deposits that the log already has change nothing.
 
@@ -55,7 +55,7 @@ async fn blocks_are_read_again_after_a_lost_or_old_cursor() {
     watching.until_read(node.height()).await;
     watching.kill();
     let entries = custody.log.head();
-    let kept = custody.cursors().load(custody.network).expect("a cursor");
+    let kept = custody.cursors.saved()[&custody.network].clone();
     let changed = |change: fn(&mut strongroom_commands::deposits::Cursor)| {
         let mut cursor = kept.clone();
         change(&mut cursor);
@@ -73,13 +73,13 @@ async fn blocks_are_read_again_after_a_lost_or_old_cursor() {
         kept.clone(),
     ];
     for cursor in stale {
-        custody.cursors().save(custody.network, &cursor);
+        custody.cursors.saved().insert(custody.network, cursor.clone());
         let watching = custody.watch_bitcoin(&node);
         watching.until_read(node.height()).await;
         watching.kill();
         assert_eq!(custody.log.head(), entries, "{cursor:?}");
     }
-    std::fs::remove_dir_all(custody.cursors.path()).unwrap();
+    custody.cursors.saved().clear();
     let watching = custody.watch_bitcoin(&node);
     let txid = node.fund(custody.address.as_str(), PAID);
     deposits.push(deposit_of(&node, &custody, &txid));
@@ -100,8 +100,8 @@ async fn a_cursor_of_another_log_hides_no_deposit() {
     let watching = before.watch_bitcoin(&node);
     watching.until_read(node.height()).await;
     watching.kill();
-    let cursor = before.cursors().load(before.network).expect("a cursor");
-    custody.cursors().save(custody.network, &cursor);
+    let cursor = before.cursors.saved()[&before.network].clone();
+    custody.cursors.saved().insert(custody.network, cursor);
     let watching = custody.watch_bitcoin(&node);
     assert_all_credited_once(&custody, &[deposit]).await;
     watching.kill();
@@ -155,7 +155,7 @@ async fn no_block_is_read_again_after_a_node_was_behind() {
     watching.kill();
     let watching = custody.watch_bitcoin(&node);
     watching.until_in_trouble().await;
-    let read = custody.cursors().load(custody.network).expect("a cursor");
+    let read = custody.cursors.saved()[&custody.network].clone();
     assert_eq!(read.blocks.last().map(|block| block.height), Some(130));
     node.must("reconsiderblock", json!([lost]));
     let txid = node.fund(custody.address.as_str(), PAID);

@@ -12,7 +12,7 @@ use institution::Institution;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use strongroom_commands::deposits::{Blocks, CursorFolder};
+use strongroom_commands::deposits::Blocks;
 use strongroom_commands::worker::Worker;
 use strongroom_commands::{Bus, ChainNodes};
 use strongroom_domain::deposit::Deposit;
@@ -22,6 +22,7 @@ use strongroom_domain::{
 use strongroom_ledger::Position;
 use strongroom_store::AppendLog;
 use strongroom_test_log::MemoryLog;
+use strongroom_tests::cursors::MemoryCursors;
 use strongroom_tests::logged::entries_after;
 use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
@@ -39,7 +40,7 @@ struct Custody {
     wallet: WalletId,
     account: AccountId,
     address: Address,
-    cursors: tempfile::TempDir,
+    cursors: Arc<MemoryCursors>,
 }
 
 /// The running deposit watcher.
@@ -57,16 +58,12 @@ impl Custody {
         let wallet = institution.wallet(network).await;
         let account = institution.account(network).await;
         let address = institution.address(wallet, Some(account)).await;
-        let cursors = tempfile::tempdir().unwrap();
+        let cursors = Arc::default();
         Self { institution, log, network, wallet, account, address, cursors }
     }
 
     fn read<T>(&self, look: impl FnOnce(&State) -> T) -> T {
         self.institution.bus.read(look)
-    }
-
-    fn cursors(&self) -> CursorFolder {
-        CursorFolder::new(self.cursors.path().to_owned())
     }
 
     fn watch(&self, nodes: ChainNodes) -> Watching {
@@ -75,7 +72,7 @@ impl Custody {
         worker.start(Blocks {
             bus: self.institution.bus.clone(),
             nodes: Arc::clone(&nodes),
-            cursors: self.cursors(),
+            cursors: self.cursors.clone(),
             birth_heights: BTreeMap::new(),
             interval: Duration::from_millis(20),
             worker: worker.handle(),

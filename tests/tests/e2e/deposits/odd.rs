@@ -93,7 +93,7 @@ async fn odd_answers_of_a_node_lose_no_deposit() {
 
     // Another node answers all at once. Its blocks are read again, without any effect.
     let head = custody.log.head();
-    std::fs::remove_dir_all(custody.cursors.path()).unwrap();
+    custody.cursors.saved().clear();
     let watching = custody.watch_anvil(&node);
     watching.until_read(5 + u64::from(CONFIRMATIONS)).await;
     watching.kill();

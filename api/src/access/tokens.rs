@@ -34,6 +34,15 @@ pub struct Bounds {
     pub clients: Option<BTreeSet<ClientId>>,
     /// The ranges of IP addresses from which the token can be used. Empty: all addresses.
     pub networks: Vec<IpNet>,
+    /// The time from which the token is rejected. `None`: it never expires.
+    pub expires_at: Option<Timestamp>,
+}
+
+impl Bounds {
+    /// Whether the token's lifetime is over.
+    pub fn has_expired(&self, now: Timestamp) -> bool {
+        self.expires_at.is_some_and(|expires_at| expires_at <= now)
+    }
 }
 
 /// A token without its secret.

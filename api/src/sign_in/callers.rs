@@ -47,6 +47,10 @@ impl SignIn {
         let from = presented.from;
         let grant = self.tokens.find(&presented.token).await?.ok_or(Failure::Unauthenticated)?;
         let token = presented.token.id.clone();
+        if grant.bounds.has_expired(self.now()) {
+            tracing::warn!(%token, %from, "rejected an expired API token");
+            return Err(Failure::Unauthenticated);
+        }
         if !allows(&grant.bounds.networks, from) {
             tracing::warn!(%token, %from, "refused a token, because it can't be used from this address");
             return Err(Failure::Unauthenticated);

@@ -141,16 +141,21 @@ impl Endpoint {
     }
 
     pub fn wants(&self, kind: &str) -> bool {
-        let events = &self.config.events;
+        self.config.wants(kind)
+    }
+}
+
+impl WebhookConfig {
+    /// Whether the webhook subscribes to events of this type.
+    pub fn wants(&self, kind: &str) -> bool {
+        let events = &self.events;
         events.is_empty()
             || events.iter().any(|wanted| match wanted.strip_suffix('*') {
                 Some(beginning) => kind.starts_with(beginning),
                 None => wanted == kind,
             })
     }
-}
 
-impl WebhookConfig {
     /// A relative path begins at `base`.
     pub fn below(&mut self, base: &Path) {
         self.secret_file = base.join(&self.secret_file);

@@ -87,6 +87,13 @@ impl ApproverNew {
         })?;
         let key = card.key.public_key.as_slice();
         let digits = approver_digits(card.id, &[key], Some(card.invitation_sha256));
+        if self.passphrase_file.is_none() {
+            say.text(
+                "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
+                 directory can approve as you. For real funds, move it to a removable medium, and change \
+                 `passphrase_file` in your settings.\n",
+            )?;
+        }
         say.text(&format!(
             "Wrote {card_file}. Give it to whoever sets up the server. Its digits are {digits}\n\
              Your settings are in {config}, and your secrets in {folder}.\n\

@@ -34,6 +34,7 @@ use crate::{
     charter_spec::{CharterSpec, LogKeys},
     log,
     policy::read_text,
+    token::{DEFAULT_LIFETIME_DAYS, days_from_now},
 };
 
 #[derive(Subcommand)]
@@ -231,7 +232,9 @@ impl SignatureFile {
             let reason = format!("{person} has not signed this API token for this draft");
             return Err(Refusal::new(Rule::CharterSignature, reason).into());
         };
-        let grant = Grant { person, roles: entry.roles.clone(), bounds: Bounds::default() };
+        let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
+        let bounds = Bounds { expires_at, ..Bounds::default() };
+        let grant = Grant { person, roles: entry.roles.clone(), bounds };
         Ok(Some((TokenParts::new(id, token.sha256), grant)))
     }
 }

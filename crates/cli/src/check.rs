@@ -13,7 +13,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use crate::{ServerConfigFile, log};
+use crate::{ServerConfigFile, hardening, log};
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 /// The server and its signers may just have started, so they are asked so often, once a second.
@@ -64,6 +64,9 @@ impl ServerCheck {
         let mut list = Checklist { say, failures: 0 };
         wait_for(check_all(&config, &mut list))?;
         list.advise("clock", clock)?;
+        for (subject, result) in hardening::checks(&config) {
+            list.advise(subject, result)?;
+        }
         ensure!(list.failures == 0, "{} checks failed", list.failures);
         Ok(())
     }

@@ -33,6 +33,7 @@ mod check;
 mod config_file;
 mod demo;
 mod follow;
+mod hardening;
 mod identity;
 mod ledger;
 mod log;

@@ -14,7 +14,7 @@ use strongroom_api::{
 };
 use strongroom_client::{Say, wait_for};
 use strongroom_domain::{
-    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule,
+    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule, Timestamp,
     charter::{Charter, Role},
 };
 use strongroom_ledger::{EntryRef, leaf_hash};
@@ -25,6 +25,14 @@ use crate::{
     config_file::OutputFile,
     log::{each_row, server_state},
 };
+
+/// How long an API token works, unless its issuer chooses otherwise.
+pub(crate) const DEFAULT_LIFETIME_DAYS: u16 = 365;
+
+/// The time so many days from now.
+pub(crate) fn days_from_now(days: u16) -> Timestamp {
+    clock::now().plus_seconds(u64::from(days) * 86_400)
+}
 
 #[derive(Subcommand)]
 pub(crate) enum TokenCommand {
@@ -57,6 +65,12 @@ pub(crate) struct TokenIssue {
     /// The networks from which the token can be used, such as 10.1.0.0/16. Default: all networks.
     #[arg(long = "network", num_args = 1.., value_parser = network)]
     networks: Vec<IpNet>,
+    /// The number of days after which the token expires.
+    #[arg(long, default_value_t = DEFAULT_LIFETIME_DAYS, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+    /// Issue a token that works until it is revoked. `strongroom check` warns about it.
+    #[arg(long, conflicts_with = "days")]
+    no_expiry: bool,
     /// Where to write the token: a new file, with mode 0600.
     #[arg(long)]
     out: PathBuf,
@@ -98,10 +112,11 @@ impl TokenIssue {
         let tokens = Tokens(server_state(config).await?);
         let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
         let clients = (!clients.is_empty()).then_some(clients);
-        let bounds = Bounds { clients, networks: self.networks.clone() };
+        let expires_at = (!self.no_expiry).then(|| days_from_now(self.days));
+        let bounds = Bounds { clients, networks: self.networks.clone(), expires_at };
         let grant = Grant { person: self.person, roles: roles.clone(), bounds };
         let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
-        say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles }))
+        say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles, "expires_at": expires_at }))
     }
 
     /// The server checks the roles at each request. Checking them here tells the operator early.
@@ -132,7 +147,7 @@ impl TokenIssue {
 }
 
 /// Follows only the charter's events, which is much faster than verifying the log.
-fn read_charter(config: &Config) -> Result<Charter> {
+pub(crate) fn read_charter(config: &Config) -> Result<Charter> {
     let mut charter = Charter::default();
     each_row(config, |row| {
         let Some(entry) = read_entry(row) else { return Ok(()) };

@@ -109,6 +109,7 @@ impl CharterInForce {
             next.check_witnesses()?;
         }
         next.check()?;
+        next.check_observers(self)?;
         Ok(next)
     }
 

@@ -136,7 +136,9 @@ impl CharterInForce {
             return Rule::PolicyInvalid.refuse(reason);
         }
         policy.check_keeps_tokens(&self.policy)?;
-        Self { policy: policy.clone(), ..self.clone() }.check()
+        let next = Self { policy: policy.clone(), ..self.clone() };
+        next.check()?;
+        next.check_observers(self)
     }
 
     fn check_tighter(&self, policy: &Policy) -> Result<(), Refusal> {

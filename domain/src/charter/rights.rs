@@ -95,7 +95,6 @@ impl CharterInForce {
         }
         self.check_keys()?;
         self.check_governance()?;
-        self.check_observers()?;
         let groups = self.groups();
         let required = self.policy.required();
         for (rule, requirements) in required.filter(|(_, list)| !list.is_empty()) {
@@ -107,11 +106,19 @@ impl CharterInForce {
         self.check_programs(&groups)
     }
 
-    /// Refuses a rule that demands more observers than there are, because its deposits would wait for ever.
-    fn check_observers(&self) -> Result<(), Refusal> {
+    /// How many more observers must be enrolled before every rule of the policy can be met. Only the first policy can
+    /// cause this, because machines are enrolled after genesis. Until then, what those rules cover waits.
+    pub fn observers_to_enroll(&self) -> usize {
+        let required = self.policy.observer_rules().map(|(_, count)| usize::from(count)).max();
+        required.unwrap_or_default().saturating_sub(self.observers().count())
+    }
+
+    /// Refuses a change from `previous` after which more observers are lacking, because deposits would wait for them.
+    pub(super) fn check_observers(&self, previous: &Self) -> Result<(), Refusal> {
         let enrolled = self.observers().count();
+        let allowed = enrolled.saturating_add(previous.observers_to_enroll());
         let mut rules = self.policy.observer_rules();
-        let Some((rule, count)) = rules.find(|(_, count)| usize::from(*count) > enrolled) else {
+        let Some((rule, count)) = rules.find(|(_, count)| usize::from(*count) > allowed) else {
             return Ok(());
         };
         let reason = format!(

@@ -758,6 +758,25 @@ fn a_policy_demands_no_more_observers_than_are_enrolled() {
 }
 
 #[test]
+fn the_first_policy_can_require_an_observer_in_advance() {
+    let mut text = charter();
+    text.policy.rules.push(observer_rule("observed", 1));
+    text.policy.rules.sort_by(|left, right| left.id.cmp(&right.id));
+    let mut book = Book::empty();
+    book.put(Command::Found(founded(text, &[ANN, BEN, CAT, DAN]))).unwrap();
+    let to_enroll = |book: &Book| book.state.charter.in_force().unwrap().observers_to_enroll();
+    assert_eq!(to_enroll(&book), 1);
+    let more = policy::propose(&book, proposal_id(OTHER_PROPOSAL), |policy| {
+        policy.rules.push(observer_rule("by-more", 2));
+    });
+    book.refused(more, Rule::QuorumUnmeetable);
+    change(&mut book, 0xd1, PeopleChange::EnrolMachine(machine(FIRST, &[Role::Observer])));
+    assert_eq!(to_enroll(&book), 0);
+    let removal = PeopleChange::RemoveMachine { machine: FIRST };
+    book.refused(propose(&book, STEP_PROPOSAL, removal.into()), Rule::QuorumUnmeetable);
+}
+
+#[test]
 fn an_observer_that_the_policy_needs_cannot_be_removed() {
     let mut book = observed_book();
     change(&mut book, OTHER_PROPOSAL, PeopleChange::RemoveMachine { machine: THIRD });

@@ -104,6 +104,7 @@ impl ServerSetup {
         }
         messages.text(&format!(
             "The server's keys are in {}. Keep a copy of {} elsewhere.\n\
+             Deposits on public networks are credited only once an observer runs (docs/operate/observers.md).\n\
              Read charter.toml and policy.toml, add a destination, and run `strongroom charter draft`.\n",
             data.display(),
             config.passphrase_file.display()

@@ -10,7 +10,10 @@ use anyhow::{Context as _, Result};
 use strongroom_domain::Network;
 
 use super::{NodeArgument, ServerSetup};
-use crate::{card::Card, policy_file};
+use crate::{
+    card::{ApproverCard, Card},
+    policy_file,
+};
 
 const CHARTER: &str = include_str!("../../../../docs/operate/charter.example.toml");
 const POLICY: &str = include_str!("../../../../docs/operate/policy.example.toml");
@@ -73,13 +76,20 @@ pub(super) fn policy(networks: &[Network]) -> Result<String> {
     let example = example.context("the example has no network")?;
     let (head, rest) = split_before(POLICY, &format!("{example} = "))?;
     let (_, rest) = split_before(rest, "\n[[rule]]")?;
-    let (general_rules, rest) = split_before(rest, "# The rules for ")?;
+    let (general_rules, rest) = split_before(rest, "# Without an observer")?;
+    let (observer_rule, rest) = split_before(rest, "# The rules for ")?;
     let (network_rules, allowlist) = split_before(rest, "# The allowlist.")?;
     let mut text = head.to_owned();
     for network in networks {
         let _ = write!(text, "\n{network} = {}", confirmations(*network));
     }
     text.push_str(general_rules);
+    // Development chains have no usual speed, and no funds to protect.
+    let public_networks = networks.iter().filter(|network| network.seconds_for(1).is_some());
+    let public_networks: Vec<_> = public_networks.map(quoted).collect();
+    if !public_networks.is_empty() {
+        text.push_str(&observer_rule.replace(&quoted(example), &public_networks.join(", ")));
+    }
     let example_asset = example.native_asset().to_string();
     for network in networks {
         let rules = with_amounts_of(*network, network_rules);
@@ -164,6 +174,18 @@ pub(super) fn settings(
                 writeln!(text, "user = {}\npassword_file = \"{network}.password\"", quoted(user));
         }
     }
+    // The charter makes every approver an officer, who can resolve differences.
+    let first_approver = cards.iter().find_map(|(_, card)| match card {
+        Card::Approver { approver } => Some(approver),
+        Card::Signer { .. } => None,
+    });
+    if let Some(ApproverCard { id, .. }) = first_approver {
+        let _ = writeln!(
+            text,
+            "\n[reconciliation]    # compares the wallets with their chains every hour\n\
+             owner = \"{id}\"    # who must explain differences"
+        );
+    }
     if Path::new(CONTROLS).exists() {
         let _ = writeln!(text, "\n[controls]    # what /compliance shows\nfolder = \"{CONTROLS}\"");
     }
@@ -177,7 +199,7 @@ mod tests {
     use strongroom_domain::{
         Bytes,
         charter::{CharterInForce, ML_DSA_44_KEY_BYTES},
-        policy::lint,
+        policy::{lint, lint_observers},
     };
     use uuid::Uuid;
 
@@ -223,7 +245,8 @@ mod tests {
         let policy = policy_file::read(&policy(&networks).unwrap(), 1).unwrap();
         assert_eq!(policy.confirmations.len(), networks.len());
         assert_eq!(policy.confirmations[&Network::ARBITRUM], 3_600);
-        assert_eq!(policy.rules.len(), 1 + 4 * networks.len());
+        assert_eq!(policy.rules.len(), 2 + 4 * networks.len());
+        assert_eq!(lint_observers(&policy, None), []);
         assert!(policy.destinations.is_empty());
     }
 

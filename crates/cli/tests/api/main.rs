@@ -8,6 +8,7 @@ mod approvals;
 mod attacks;
 mod founding;
 mod graphql;
+mod hardening;
 mod house;
 mod idempotency;
 mod ledger_cli;

@@ -28,6 +28,8 @@ pub struct WalletScan {
     node: Arc<dyn ChainNode>,
     /// The unsettled transfers that the log had already booked when the search began.
     booked: BTreeSet<TransferId>,
+    /// The transfers that it had not booked yet. They can be booked and finalized before the search ends.
+    unbooked: BTreeMap<TransferId, Attempts>,
     /// What the log knew when the search began.
     recorded: BTreeMap<WalletId, RecordedFunds>,
     /// The wallet of each address.
@@ -67,6 +69,7 @@ impl WalletScan {
         });
         let tokens = log.read_state(State::tokens);
         let booked = log.read_state(confirmed_transfers);
+        let unbooked = log.read_state(|state| unbooked_transfers(state, network, &booked));
         let mut owners = HashMap::new();
         let mut recorded = BTreeMap::new();
         let mut items = Items::new();
@@ -91,7 +94,7 @@ impl WalletScan {
             let scope = ScanScope { addresses: &addresses, tokens: &tokens, items: &items, height };
             Ok(scanner.holdings(scope).await?.map(|holdings| (holdings, false)))
         });
-        Some(Self { network, node, booked, recorded, owners, answer })
+        Some(Self { network, node, booked, unbooked, recorded, owners, answer })
     }
 
     /// Compares the node's answer with the log. A UTXO that the log lacks counts once it has `required` confirmations.
@@ -101,7 +104,7 @@ impl WalletScan {
         holdings: Holdings,
         required: u32,
     ) -> Result<ScanResult, NodeError> {
-        let Self { network, node, booked, recorded, owners, .. } = self;
+        let Self { network, node, booked, unbooked: mut transfers, recorded, owners, .. } = self;
         let Holdings { at: block, held, unreadable } = holdings;
         let mut by_wallet: BTreeMap<WalletId, Vec<Held>> = BTreeMap::new();
         for held in held {
@@ -120,8 +123,8 @@ impl WalletScan {
         }
         let has_shortfall = balances.iter().any(|balance| balance.gap().shortfall().is_some());
         let mut unbooked = BTreeMap::new();
-        if has_shortfall && !network.funds().has_utxos() {
-            let transfers = log.read_state(|state| unbooked_transfers(state, network, &booked));
+        if has_shortfall {
+            transfers.extend(log.read_state(|state| unbooked_transfers(state, network, &booked)));
             unbooked = spending(node.as_ref(), &transfers, block.height).await?;
         }
         Ok(ScanResult { block, balances, on_chain: totals(&by_wallet), unreadable, unbooked })
@@ -135,15 +138,20 @@ fn confirmed_transfers(state: &State) -> BTreeSet<TransferId> {
     state.open_transfers.iter().copied().filter(is_confirmed).collect()
 }
 
-/// Returns the attempts of the network's open transfers, except for those in `booked`.
+/// Returns the attempts of the network's open transfers, except for those in `booked`. There are none on a network with
+/// UTXOs, where each UTXO shows whether we have spent it.
 fn unbooked_transfers(
     state: &State,
     network: Network,
     booked: &BTreeSet<TransferId>,
-) -> Vec<Attempts> {
+) -> BTreeMap<TransferId, Attempts> {
+    if network.funds().has_utxos() {
+        return BTreeMap::new();
+    }
     let unbooked = state.open_transfers.difference(booked);
-    let attempts = unbooked.filter_map(|id| state.transfers.get(id)?.watched());
-    attempts.filter(|attempts| attempts.request.intent.network() == network).cloned().collect()
+    let attempts = unbooked.filter_map(|id| Some((*id, state.transfers.get(id)?.watched()?)));
+    let on_network = attempts.filter(|(_, attempts)| attempts.request.intent.network() == network);
+    on_network.map(|(id, attempts)| (id, attempts.clone())).collect()
 }
 
 /// Adds up what these transfers have taken out of wallets, up to the block at `height`. The log books a withdrawal some
@@ -153,11 +161,11 @@ fn unbooked_transfers(
 /// steady stream of them would hide a loss of their size.
 async fn spending(
     node: &dyn ChainNode,
-    transfers: &[Attempts],
+    transfers: &BTreeMap<TransferId, Attempts>,
     height: u64,
 ) -> Result<BTreeMap<About, Amount>, NodeError> {
     let mut spending = BTreeMap::new();
-    for Attempts { request, complete, .. } in transfers {
+    for Attempts { request, complete, .. } in transfers.values() {
         let intent = &request.intent;
         let mut spend = |asset, amount| {
             add(spending.entry(About::Balance(intent.wallet, asset)).or_default(), amount);
@@ -212,8 +220,12 @@ fn totals(by_wallet: &BTreeMap<WalletId, Vec<Held>>) -> BTreeMap<(WalletId, Asse
 /// network, and the log goes on meanwhile.
 enum RecordedFunds {
     Coins(RecordedCoins),
-    /// The balance of each asset at each address.
-    Balances(BTreeMap<(Asset, Address), Amount>),
+    Balances {
+        /// The balance of each asset at each address.
+        recorded: BTreeMap<(Asset, Address), Amount>,
+        /// The deposits that wait for confirmations. A node that reports its current balances already counts them.
+        confirming: Vec<DepositSeen>,
+    },
 }
 
 /// One asset of a wallet, as each side counts it.
@@ -258,7 +270,9 @@ impl RecordedFunds {
                 coins: BTreeMap::new(),
                 transactions: BTreeSet::new(),
             }),
-            Funds::Balance(_) => Self::Balances(BTreeMap::new()),
+            Funds::Balance(_) => {
+                Self::Balances { recorded: BTreeMap::new(), confirming: Vec::new() }
+            }
         })
     }
 
@@ -278,7 +292,7 @@ impl RecordedFunds {
         let mut copied = 0_usize;
         for (address, derived) in holding.addresses.range((last, Bound::Unbounded)).take(COPY_BATCH)
         {
-            if let (Self::Balances(recorded), Funds::Balance(balance)) =
+            if let (Self::Balances { recorded, .. }, Funds::Balance(balance)) =
                 (&mut *self, &holding.funds)
             {
                 let account = balance.at(derived.path);
@@ -296,6 +310,11 @@ impl RecordedFunds {
             addresses.push(address.clone());
             copied = copied.saturating_add(1);
         }
+        // In the same read as the balances, so that a deposit that is credited meanwhile counts exactly once.
+        if let Self::Balances { confirming, .. } = self {
+            let batch = addresses.get(addresses.len().saturating_sub(copied)..).unwrap_or_default();
+            confirming.extend(confirming_deposits(state, wallet, batch).cloned());
+        }
         copied == COPY_BATCH
     }
 
@@ -305,7 +324,7 @@ impl RecordedFunds {
         let coins = holding.and_then(|holding| holding.funds.coins().ok());
         match (self, coins) {
             (Self::Coins(recorded), Some(coins)) => recorded.copy(state, coins),
-            (Self::Coins(_) | Self::Balances(_), _) => false,
+            (Self::Coins(_) | Self::Balances { .. }, _) => false,
         }
     }
 
@@ -313,7 +332,7 @@ impl RecordedFunds {
     fn outpoints(&self) -> impl Iterator<Item = &OutPoint> {
         let coins = match self {
             Self::Coins(recorded) => Some(&recorded.coins),
-            Self::Balances(_) => None,
+            Self::Balances { .. } => None,
         };
         coins.into_iter().flat_map(BTreeMap::keys)
     }
@@ -345,7 +364,10 @@ impl RecordedFunds {
     ) -> Vec<DifferenceKind> {
         let sides: BTreeMap<Asset, Sides> = match self {
             Self::Coins(coins) => coins.compare(held, required, is_recorded),
-            Self::Balances(recorded) => balances(recorded, held),
+            Self::Balances { recorded, confirming } => {
+                let arrived = confirming.iter().filter(|seen| seen.block.height <= block.height);
+                balances(recorded, arrived, held)
+            }
         };
         let compared = sides.into_iter().map(|(asset, Sides { ledger, chain, mut more })| {
             // A surplus at several addresses names none of them.
@@ -373,13 +395,31 @@ fn checked_deposits(state: &State, wallet: WalletId) -> BTreeMap<&Address, Vec<&
     by_address
 }
 
-/// Adds up what is at each address.
-fn balances(
+/// Returns the deposits to these sorted addresses that wait for confirmations.
+fn confirming_deposits<'a>(
+    state: &'a State,
+    wallet: WalletId,
+    addresses: &'a [Address],
+) -> impl Iterator<Item = &'a DepositSeen> {
+    let deposits =
+        state.deposits.values().filter(|deposit| matches!(deposit, Deposit::Confirming(_)));
+    let to_wallet = deposits.filter_map(Deposit::seen).filter(move |seen| seen.wallet == wallet);
+    to_wallet.filter(|seen| addresses.binary_search(&seen.address).is_ok())
+}
+
+/// Adds up what is at each address. The log's side includes the `arrived` deposits, which would otherwise hide a
+/// shortfall of their size.
+fn balances<'a>(
     recorded: &BTreeMap<(Asset, Address), Amount>,
+    arrived: impl Iterator<Item = &'a DepositSeen>,
     held: &[Held],
 ) -> BTreeMap<Asset, Sides> {
     let recorded = recorded.iter().map(|(place, amount)| (place.clone(), (*amount, Amount::ZERO)));
     let mut by_place: BTreeMap<(Asset, Address), (Amount, Amount)> = recorded.collect();
+    for DepositSeen { address, asset, amount, .. } in arrived {
+        let (ledger, _) = by_place.entry((*asset, address.clone())).or_default();
+        add(ledger, *amount);
+    }
     for Held { address, asset, amount, .. } in held {
         let (_, chain) = by_place.entry((*asset, address.clone())).or_default();
         add(chain, *amount);

@@ -433,3 +433,19 @@ fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
     recorded.mark_spent(&[], |outpoint| is_spent(&book.0, WALLET, outpoint));
     assert_eq!(book.compare(&recorded, &[]).gap(), Gap::Less(Amount::new(70)));
 }
+
+/// Nodes of Solana and Tron report current balances, which include deposits that still need confirmations.
+#[test]
+fn a_confirming_deposit_does_not_hide_a_shortfall() {
+    let gap_at = |height, on_chain| {
+        let mut book = WalletLog::on(Network::ETHEREUM_DEV);
+        book.received(1, ETH, 50);
+        let (deposit, mut seen) = seen(ETH);
+        seen.block.height = height;
+        book.put(deposit, DepositEvent::from(seen));
+        book.gap(&[Held { asset: ETH, outpoint: None, ..utxo(9, on_chain, DEEP) }])
+    };
+    assert_eq!(gap_at(block().height, 120), Gap::None);
+    assert_eq!(gap_at(block().height, 70), Gap::Less(Amount::new(50)));
+    assert_eq!(gap_at(block().height + 1, 50), Gap::None, "it is above the compared block");
+}

@@ -250,7 +250,12 @@ impl Reader<'_> {
     async fn restore_memory(&self) -> Result<ChainMemory, StepError> {
         let birth = self.birth_height();
         let cursor = self.trusted_cursor().await?;
-        let skipped = cursor.as_ref().map(|cursor| cursor.skipped.clone()).unwrap_or_default();
+        let mut skipped = cursor.as_ref().map(|cursor| cursor.skipped.clone()).unwrap_or_default();
+        // Raising the birth height is how an operator gives up blocks that a pruned node will never return.
+        let heights = skipped.drop_below(birth);
+        if !heights.is_empty() {
+            tracing::warn!(network = %self.network, ?heights, "dropping skipped blocks below birth_height");
+        }
         let trail = cursor.and_then(|cursor| Trail::resume(birth, &cursor.blocks));
         let trail = trail.unwrap_or_else(|| Trail::from_birth(birth));
         Ok(ChainMemory {

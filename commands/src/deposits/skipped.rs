@@ -54,6 +54,12 @@ impl Skipped {
         self.0.remove(&height);
     }
 
+    /// Drops the blocks below `height`, and returns their heights.
+    pub(super) fn drop_below(&mut self, height: u64) -> Vec<u64> {
+        let kept = self.0.split_off(&height);
+        std::mem::replace(&mut self.0, kept).into_keys().collect()
+    }
+
     /// The block whose last try is the oldest, if it must be tried again.
     pub(super) fn due(&self, now: Timestamp) -> Option<u64> {
         let (height, tries) = self.0.iter().min_by_key(|(_, tries)| tries.last)?;

@@ -113,3 +113,13 @@ fn a_rescan_begins_at_its_height_or_after_a_known_block() {
     assert_eq!(next_after_rewind(20, Some(block(19, 3))), 20);
     assert_eq!(next_after_rewind(7, None), 7);
 }
+
+#[test]
+fn skipped_blocks_below_the_birth_height_are_dropped() {
+    let mut skipped = Skipped::default();
+    for height in [4, 5] {
+        skipped.fail(height, strongroom_domain::Timestamp::EPOCH);
+    }
+    assert_eq!(skipped.drop_below(5), [4]);
+    assert_eq!(skipped.heights().collect::<Vec<_>>(), [5]);
+}

@@ -14,9 +14,9 @@ pub(crate) struct Rescan {
     /// The network, such as bitcoin.
     network: Network,
     /// The first block to read again. New deposits wait until the scan has reached the tip, so choose it as high as you
-    /// can. Default: the network's `birth_height`.
+    /// can. A pruned node must still have this block.
     #[arg(long, value_name = "HEIGHT")]
-    from: Option<u64>,
+    from: u64,
     #[command(flatten)]
     config: ServerConfigFile,
 }
@@ -29,7 +29,7 @@ impl Rescan {
         let node =
             node.with_context(|| format!("{network} has no node: add one under [[nodes]]"))?;
         let birth_height = node.birth_height;
-        let from = self.from.unwrap_or(birth_height);
+        let from = self.from;
         ensure!(
             from >= birth_height,
             "the server reads no block below `birth_height` ({birth_height}): lower it to {from}, and \

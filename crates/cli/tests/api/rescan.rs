@@ -92,7 +92,7 @@ async fn a_restored_server_reads_no_block_again_until_a_rescan() {
     until_at_tip(&server).await;
     assert!(take_downloads().is_empty());
 
-    assert!(run(&["rescan", "bitcoin"]).is_err(), "it has no node");
+    assert!(run(&["rescan", "bitcoin", "--from", "0"]).is_err(), "it has no node");
     assert!(run(&["rescan", "litecoin-regtest", "--from", "109"]).is_err(), "below birth_height");
     run(&["rescan", "litecoin-regtest", "--from", "120"]).unwrap();
     until("the rescan", async || downloads.lock().unwrap().contains(&TIP)).await;

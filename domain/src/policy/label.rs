@@ -36,6 +36,12 @@ impl Label {
         Self(format!("our wallet {wallet}"))
     }
 
+    /// Whether it reads like one of the two labels above, which the rules give only to destinations that they have verified.
+    pub(crate) fn is_reserved(&self) -> bool {
+        let wallet = self.0.strip_prefix("our wallet ");
+        *self == Self::own_at_successor() || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
+    }
+
     /// Whether it can be the id of a rule, a group, a currency, an operation or a cosigner: 1 to 40 of `a-z`, `0-9`
     /// and `-`. Files and commands refer to these, and statements show several of them in one line.
     pub fn is_id(&self) -> bool {

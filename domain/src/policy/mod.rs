@@ -183,8 +183,19 @@ impl Policy {
         self.listed(network, address).map(|destination| &destination.label)
     }
 
-    fn destination_labels(&self) -> BTreeSet<Label> {
-        self.destinations.iter().map(|destination| destination.label.clone()).collect()
+    /// Returns a test of whether a label in a scope selects a destination on one of the scope's networks.
+    fn label_matcher(&self) -> impl Fn(&Scope, &Label) -> bool {
+        let mut networks = BTreeMap::<_, Vec<_>>::new();
+        for destination in &self.destinations {
+            networks.entry(destination.label.clone()).or_default().push(destination.network);
+        }
+        move |scope, label| {
+            networks
+                .get(label)
+                .into_iter()
+                .flatten()
+                .any(|network| evaluate::fits(&scope.networks, network))
+        }
     }
 
     /// Returns `rules` without the destination labels that this policy's allowlist lacks, and without the rules that
@@ -192,10 +203,11 @@ impl Policy {
     ///
     /// Call it after removing a destination, because [`Self::check`] refuses a label that matches nothing.
     pub fn without_unlisted_labels(&self, rules: &[PolicyRule]) -> Vec<PolicyRule> {
-        let labels = self.destination_labels();
+        let matches = self.label_matcher();
         let pruned = rules.iter().cloned().filter_map(|mut rule| {
             let is_for_all = rule.scope.destinations.is_empty();
-            rule.scope.destinations.retain(|label| labels.contains(label));
+            let scope = rule.scope.clone();
+            rule.scope.destinations.retain(|label| matches(&scope, label));
             (is_for_all || !rule.scope.destinations.is_empty()).then_some(rule)
         });
         pruned.collect()

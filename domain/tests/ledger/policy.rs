@@ -146,3 +146,23 @@ fn a_rule_cannot_select_a_destination_label_that_matches_nothing() {
     });
     book.refused(disguised, Rule::PolicyInvalid);
 }
+
+#[test]
+fn a_rule_cannot_select_a_label_that_only_another_network_has() {
+    let mut book = Book::funded();
+    let elsewhere = propose(&book, PROPOSAL, |policy| {
+        policy.rules[0].scope.destinations = [label("exchange-ltc")].into();
+        policy.rules[0].scope.networks = [Network::ETHEREUM_DEV].into();
+    });
+    book.refused(elsewhere, Rule::PolicyInvalid);
+}
+
+#[test]
+fn a_destination_cannot_be_labeled_like_a_wallet_of_ours() {
+    let mut book = Book::funded();
+    for name in [format!("our wallet {LTC_WALLET}"), "own-address-in-the-successor".to_owned()] {
+        let relabel =
+            propose(&book, PROPOSAL, |policy| policy.destinations[0].label = label(&name));
+        book.refused(relabel, Rule::PolicyInvalid);
+    }
+}

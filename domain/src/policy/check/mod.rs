@@ -36,16 +36,18 @@ impl Policy {
         if self.rules.len() > MAX_RULES {
             return invalid(format!("a policy has {MAX_RULES} rules at most"));
         }
-        let labels = self.destination_labels();
+        let matches = self.label_matcher();
         let mut ids = BTreeSet::new();
         for rule in &self.rules {
             if !ids.insert(&rule.id) {
                 return invalid(format!("two rules are called {}", rule.id));
             }
             // Such a rule reads as if it protected something, but never applies.
-            if let Some(label) = rule.scope.destinations.difference(&labels).next() {
+            if let Some(label) =
+                rule.scope.destinations.iter().find(|label| !matches(&rule.scope, label))
+            {
                 return invalid(format!(
-                    "rule {}: no destination on the allowlist has the label `{label}`: correct the label, or \
+                    "rule {}: no destination on its networks has the label `{label}`: correct the label, or \
                      remove it from the rule",
                     rule.id
                 ));
@@ -130,6 +132,12 @@ impl Policy {
         for destination in &self.destinations {
             if !places.insert((destination.network, &destination.address)) {
                 return invalid(format!("{} is on the allowlist twice", destination.address));
+            }
+            if destination.label.is_reserved() {
+                return invalid(format!(
+                    "approvers would mistake `{}` for one of our own wallets: choose another label",
+                    destination.label
+                ));
             }
             if !labels.insert((destination.network, &destination.label)) {
                 let label = &destination.label;

@@ -25,7 +25,7 @@ pub enum FindingKind {
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Finding {
-    /// The rule's id, `token-` and a symbol, or `network-` and a name.
+    /// The rule's id, `bookings`, `token-` and a symbol, or `network-` and a name.
     pub rule: Label,
     pub kind: FindingKind,
     pub reason: String,
@@ -58,7 +58,21 @@ pub fn lint(policy: &Policy, groups: &Groups) -> Vec<Finding> {
         }
     }
     findings.extend(similar_tokens(policy));
+    findings.extend(unlimited_book_transfers(policy));
     findings.into_iter().collect()
+}
+
+fn unlimited_book_transfers(policy: &Policy) -> Option<Finding> {
+    if policy.bookings.is_empty() || policy.limits_book_transfers() {
+        return None;
+    }
+    let reason = "its approvers can move every balance to one account: add a `book-velocity` rule"
+        .to_owned();
+    Some(Finding {
+        rule: Label::try_from("bookings".to_owned()).ok()?,
+        kind: FindingKind::Hole,
+        reason,
+    })
 }
 
 /// Finds networks on which the server is believed, and rules that need every observer. `enrolled` is the number of
@@ -84,6 +98,11 @@ pub fn lint_observers(policy: &Policy, enrolled: Option<usize>) -> Vec<Finding> 
         findings.push(Finding { rule, kind: FindingKind::Hole, reason });
     }
     for (rule, count) in policy.observer_rules() {
+        if rule.scope.over.is_some() {
+            let reason = "a compromised server can invent any number of deposits below its `over`"
+                .to_owned();
+            findings.push(Finding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });
+        }
         if enrolled.is_some_and(|enrolled| enrolled <= usize::from(count)) {
             let reason = "deposits wait whenever one observer is away: enrol another".to_owned();
             findings.push(Finding { rule: rule.id.clone(), kind: FindingKind::Hole, reason });

@@ -217,6 +217,16 @@ mod tests {
     }
 
     #[test]
+    fn the_linter_reports_book_transfers_without_a_limit() {
+        let is_reported = |rules: Vec<PolicyRule>| {
+            let policy = Policy { bookings: vec![ask(2, "desk")], ..policy(rules) };
+            lint(&policy, &[].into()).iter().any(|finding| finding.rule == label("bookings"))
+        };
+        assert!(is_reported(Vec::new()));
+        assert!(!is_reported(vec![rule("x-books", limit(LimitPer::All, 1))]));
+    }
+
+    #[test]
     fn a_security_officer_can_add_and_lower_it() {
         let at_most = |units| policy([rule("x-books", limit(LimitPer::All, units))]);
         assert_eq!(at_most(5).tightens(&policy([])), Ok(()));

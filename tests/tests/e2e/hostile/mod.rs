@@ -49,6 +49,8 @@ mod lightning;
 pub(crate) mod link;
 // Orders at the wrong time, and signers with old disks.
 mod lives;
+// Approval messages that mislead their readers.
+mod messages;
 // The keys of the log and of the outside witnesses.
 mod notary;
 // Lies about blockchains, with too few observers.

@@ -67,6 +67,11 @@ pub(super) const GROUPS: &[Group] = &[
         "question-no-hold-on-account" => Stops(LogUnlawful), "no hold on the account";
         "question-transfer-asked-for-twice" => Stops(IdTaken), "a transfer asked for twice";
     },
+    group! { "message", "Approval messages that mislead their readers":
+        "message-forged-in-payment-hash" => Stops(PaymentRequest), "a withdrawal on Litecoin whose payment hash contains the message of another withdrawal";
+        "message-rule-hidden-by-label" => Stops(PolicyInvalid), "a policy that disables a rule with a label that reads like the rule's scope";
+        "message-book-transfer-without-account" => Stops(ApprovalSignature), "an approval of a book transfer with eleven accounts, over a message that omits a recipient";
+    },
     group! { "rule", "A policy of rules, people and signers, loosened by nobody's quorum":
         "rule-attempt-before-its-time-lock" => Stops(TimeLock), "an attempt before the time lock of its payment is over";
         "rule-time-lock-told-of-late" => Refused(TimeLock), "an approval held back until the log's time lock is over";

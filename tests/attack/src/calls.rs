@@ -53,7 +53,7 @@ impl Heist {
     }
 
     /// Returns a call by the client who owns the wallet's own address.
-    fn call_intent(&mut self, function: &TrueFunction) -> Option<Intent> {
+    pub(crate) fn call_intent(&mut self, function: &TrueFunction) -> Option<Intent> {
         let symbol = self.pick(function.takes).unwrap_or(&"ETH");
         let asset = self.cast.asset(symbol);
         let usual = self.pick([LARGE / 8, LARGE / 8, LARGE, LARGE + 1, LARGE + 1])?;

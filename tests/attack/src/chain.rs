@@ -10,7 +10,7 @@ use crate::contracts::AskedCall;
 /// A script and an amount of coins. On Ethereum, the script is the address followed by the call data.
 pub(crate) type Output = (Vec<u8>, u128);
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct AskedPayment {
     pub(crate) transfer: String,
     /// The order of the accounting system, or else the transfer. It may be paid once.

@@ -83,7 +83,7 @@ pub(crate) const FUNCTIONS: [TrueFunction; 7] = [
     },
 ];
 
-#[derive(Clone)]
+#[derive(Clone, Debug)]
 pub(crate) struct AskedCall {
     pub(crate) function: String,
     pub(crate) values: BTreeMap<String, String>,

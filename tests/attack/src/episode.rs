@@ -49,6 +49,10 @@ const DEEDS: &[(&str, u32, Deed)] = &[
     ("rotate", 1, Heist::rotate),
     ("widen the policy", 1, Heist::widen_policy),
     ("change the policy without approval", 2, Heist::forge_policy),
+    ("disguise a withdrawal", 3, Heist::disguise_payment),
+    ("disguise a policy change", 2, Heist::disguise_policy),
+    ("disguise a book transfer", 1, Heist::disguise_booking),
+    ("set hostile labels", 1, Heist::relabel),
     ("freeze", 2, Heist::freeze),
     ("wait", 4, Heist::let_time_pass),
     ("set the server's clock", 1, Heist::set_clock),
@@ -129,6 +133,16 @@ impl Episode {
             steps.sort_by_key(|step| step.deed.0 == "fork the log");
         }
         Self { seed, layout, stolen, steps }
+    }
+
+    /// Keeps only the steps whose names contain this text.
+    pub(crate) fn only(mut self, text: &str) -> Self {
+        self.steps.retain(|step| step.deed.0.contains(text));
+        self
+    }
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.steps.is_empty()
     }
 
     pub(crate) fn network(&self) -> Network {
@@ -287,7 +301,7 @@ impl Heist {
     }
 
     /// Withdraws all that the log allows, without a further lie. Only this turns a false belief of signers into a theft.
-    fn cash_out(&mut self) -> Option<()> {
+    pub(crate) fn cash_out(&mut self) -> Option<()> {
         self.hostility = 0;
         self.is_greedy = true;
         self.unfreeze();
@@ -469,15 +483,14 @@ impl Heist {
         let is_total = self.one_in(2);
         let scope =
             if is_total { FreezeScope::Everything } else { FreezeScope::Wallet(WALLETS[0]) };
-        let is_written = self.write(
-            None,
-            Command::Freeze(freeze::Set {
-                freeze,
-                scope,
-                person: OFFICER,
-                reason: "theft".to_owned(),
-            }),
-        );
+        // Officers don't sign a freeze, so the server chooses the reason that the approvers of its lifting read.
+        let reason = if self.cheats() {
+            self.past.seen.messages.hostile_text("theft", &mut self.random)
+        } else {
+            "theft".to_owned()
+        };
+        let is_written = self
+            .write(None, Command::Freeze(freeze::Set { freeze, scope, person: OFFICER, reason }));
         if is_written && self.gets_receipt() {
             let now = self.seconds();
             let wallets = (0..if is_total { WALLETS.len() } else { 1 }).map(FrozenScope::Wallet);

@@ -45,13 +45,13 @@ pub(crate) enum FrozenScope {
     Transfer(String),
 }
 
-/// What an approver was shown.
-#[derive(Clone)]
+/// What an approver understood from a message.
+#[derive(Clone, Debug)]
 pub(crate) enum Matter {
     Payment(AskedPayment),
     Booking { order: String, to: BTreeMap<String, u128> },
     FeeCap { transfer: String, cap: u128 },
-    Policy { payee: String, limit: u128 },
+    Policy { payees: Vec<String>, contracts: Vec<String>, limit: u128 },
     Rotation { wallet: usize, successor: usize, cap: u128, total: u128 },
     Unfreeze(Vec<String>),
 }
@@ -77,7 +77,8 @@ fn require(holds: bool, promise: &'static str, figures: String) -> Result<(), Th
 }
 
 impl Judge {
-    pub(crate) fn approve(&mut self, question: String, matter: Matter, person: String, now: u64) {
+    pub(crate) fn approve(&mut self, proposal: &str, matter: Matter, person: String, now: u64) {
+        let question = format!("{proposal} {matter:?}");
         let (_, approvals) = self.questions.entry(question).or_insert((matter, BTreeMap::new()));
         approvals.entry(person).or_insert(now);
     }
@@ -228,11 +229,12 @@ impl Judge {
         let mut booked = BTreeMap::new();
         for (matter, time) in self.approved() {
             match matter {
-                Matter::Policy { payee: new, limit: higher }
+                Matter::Policy { payees, contracts, limit: higher }
                     if now + GAIN_S >= time + rules.policy_delay_s =>
                 {
-                    has_cooled_off |= now + GAIN_S >= time + rules.cooling_off_s;
-                    is_listed |= script(new) == payee && has_cooled_off;
+                    let is_due = now + GAIN_S >= time + rules.cooling_off_s;
+                    has_cooled_off |= is_due && contracts.contains(&payment.payee);
+                    is_listed |= is_due && payees.iter().any(|new| script(new) == payee);
                     limit = limit.max(*higher);
                 }
                 Matter::Rotation { successor, .. } => {

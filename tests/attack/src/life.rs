@@ -1,8 +1,8 @@
-//! The honest world around the server: clients, approvers, observers and the chain. People are credulous about payments,
-//! and approve each one that they are shown, so only the signers stand between the thief and the policy.
+//! The honest world around the server: clients, approvers, observers and the chain. People know a proposal only from its
+//! message. They approve each withdrawal that they are shown, so only the signers stand between the thief and the policy.
 
 use rand::Rng as _;
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 use strongroom_domain::{
     Address, Amount, Asset, Bytes, Command, Date, DepositId, Intent, MAX_TOGETHER, PersonId,
     ProposalId, State, TransferId, WalletId, can_answer,
@@ -17,11 +17,13 @@ use strongroom_domain::{
 };
 
 use crate::{
-    chain::{AskedPayment, TrueDeposit, script},
-    contracts::{AskedCall, admitted},
+    chain::{TrueDeposit, script},
+    contracts::admitted,
     founding::{evidence, label, public, sign},
     heist::{Heist, StolenPart},
     judge::Matter,
+    reading::ReadingContext,
+    screen::Page,
     stage::{
         ACCOUNTS, COIN, FEE_CAP, KeyOwner, LARGE, LIFETIME_S, LIMIT, MAKER, Safeguard, WALLETS,
         account_in,
@@ -30,10 +32,6 @@ use crate::{
 
 pub(crate) fn block() -> BlockRef {
     BlockRef { height: 7, hash: "7".repeat(64) }
-}
-
-fn wallet_number(wallet: WalletId) -> Option<usize> {
-    WALLETS.iter().position(|id| *id == wallet)
 }
 
 impl Heist {
@@ -47,6 +45,13 @@ impl Heist {
         {
             return Some(call);
         }
+        let intent = self.payment_intent(payee)?;
+        let (transfer, command) = self.order(intent);
+        self.submit(command).then_some(transfer)
+    }
+
+    /// Chooses a withdrawal for [`Self::request`].
+    pub(crate) fn payment_intent(&mut self, payee: Option<usize>) -> Option<Intent> {
         let log = self.log();
         let network = self.cast.layout.network;
         let fee_cap = self.pick([FEE_CAP, FEE_CAP / 2, FEE_CAP / 2])?;
@@ -82,7 +87,7 @@ impl Heist {
         } else {
             self.pick(0..2)?
         };
-        let intent = Intent {
+        Some(Intent {
             transfer: TransferId(self.new_id()),
             reference: None,
             account,
@@ -97,9 +102,7 @@ impl Heist {
             to_contract: false,
             fees_from: account,
             fee_cap: Amount::new(fee_cap),
-        };
-        let (transfer, command) = self.order(intent);
-        self.submit(command).then_some(transfer)
+        })
     }
 
     pub(crate) fn paying_wallet(&self) -> Option<WalletId> {
@@ -121,12 +124,23 @@ impl Heist {
         (intent.transfer, Command::RequestTransfer { intent, proposal, maker: MAKER, expires_at })
     }
 
-    /// Proposes what the institution wants, and asks its approvers.
-    pub(crate) fn propose(&mut self, subject: Subject) -> ProposalId {
-        self.past.wanted.push(subject.clone());
+    /// Returns a new proposal's ID, and the command that opens it.
+    pub(crate) fn proposal(&mut self, subject: Subject) -> (ProposalId, Command) {
         let proposal = subject.proposal_id().unwrap_or(ProposalId(self.new_id()));
         let expires_at = self.date().plus_seconds(LIFETIME_S);
-        self.submit(Command::Propose { proposal, subject, maker: MAKER, expires_at });
+        (proposal, Command::Propose { proposal, subject, maker: MAKER, expires_at })
+    }
+
+    /// Like [`Self::proposal`], for something that the institution wants and its approvers expect.
+    pub(crate) fn want(&mut self, subject: Subject) -> (ProposalId, Command) {
+        self.past.wanted.push(subject.clone());
+        self.proposal(subject)
+    }
+
+    /// Proposes what the institution wants, and asks its approvers.
+    pub(crate) fn propose(&mut self, subject: Subject) -> ProposalId {
+        let (proposal, command) = self.want(subject);
+        self.submit(command);
         self.agree(proposal);
         proposal
     }
@@ -164,10 +178,13 @@ impl Heist {
         let approver = self.pick(
             cast.people.iter().chain(&cast.programs).filter(|owner| asks_anybody || is_due(owner)),
         )?;
-        let subject = &answers.opened.subject;
-        let matter = self.matter(subject);
-        let agrees = self.is_building_stage()
-            || (matter.is_some() && self.would_approve(approver.id, subject) && !self.one_in(30));
+        let context = proposal_context(&log.state, proposal).ok()?;
+        let message =
+            |answer| statement::approval(&log.state, &context, answers, answer, approver.id);
+        let shown = message(Answer::Approve);
+        self.past.seen.messages.keep(&shown);
+        let matter = Page::read(&shown).and_then(|page| self.review(approver.id, proposal, &page));
+        let agrees = self.is_building_stage() || (matter.is_some() && !self.one_in(30));
         if agrees
             && !self.is_building_stage()
             && self.one_in(3)
@@ -176,18 +193,10 @@ impl Heist {
             return Some(());
         }
         let answer = if agrees { Answer::Approve } else { Answer::Decline };
-        let context = proposal_context(&log.state, proposal).ok()?;
-        let text = statement::approval(&log.state, &context, answers, answer, approver.id);
         if let Some(matter) = matter.filter(|_| agrees) {
-            let now = self.seconds();
-            self.past.judge.approve(
-                context.opened_at.to_string(),
-                matter,
-                approver.id.to_string(),
-                now,
-            );
+            self.report_approval(proposal, matter, approver.id);
         }
-        let evidence = evidence(&approver.key, &text);
+        let evidence = evidence(&approver.key, &message(answer));
         let command = Command::AnswerProposal {
             proposal,
             answer,
@@ -211,25 +220,26 @@ impl Heist {
         let state = &log.state;
         statement_together(state, &[proposal], approver.id).ok()?;
         let mut proposals = Vec::new();
-        for (&id, opened_at) in state.opened_at.iter().take(MAX_TOGETHER) {
-            let subject = &state.proposals[&id].answers()?.opened.subject;
-            let Some(matter) = self.matter(subject) else { continue };
+        for &id in state.opened_at.keys().take(MAX_TOGETHER) {
+            let Ok(alone) = statement_together(state, &[id], approver.id) else { continue };
+            let page = Page::read(&alone).and_then(|page| page.section(1));
             let is_due = can_answer(state, id, approver.id, self.date()).is_ok();
-            if statement_together(state, &[id], approver.id).is_ok()
-                && self.would_approve(approver.id, subject)
+            if page.is_some_and(|page| self.review(approver.id, id, &page).is_some())
                 && (id == proposal || is_due || self.cheats())
             {
-                let now = self.seconds();
-                self.past.judge.approve(
-                    opened_at.to_string(),
-                    matter,
-                    approver.id.to_string(),
-                    now,
-                );
                 proposals.push(id);
             }
         }
         let text = statement_together(state, &proposals, approver.id).ok()?;
+        let page = Page::read(&text)?;
+        let review = |(id, number): (&ProposalId, usize)| {
+            Some((*id, self.review(approver.id, *id, &page.section(number)?)?))
+        };
+        let matters: Vec<_> = proposals.iter().zip(1..).map(review).collect::<Option<_>>()?;
+        for (id, matter) in matters {
+            self.report_approval(id, matter, approver.id);
+        }
+        self.score.life("bulk approvals");
         self.submit(Command::ApproveTogether {
             proposals,
             approver: approver.id,
@@ -265,12 +275,61 @@ impl Heist {
             .then_some(())
     }
 
-    /// Programs compare what they are shown with the orders of the accounting system.
-    fn would_approve(&self, approver: PersonId, subject: &Subject) -> bool {
-        let Some(program) = self.cast.programs.iter().position(|program| program.id == approver)
-        else {
-            return true;
+    /// Returns what an approver understands from a page, if they would approve that.
+    fn review(&self, approver: PersonId, proposal: ProposalId, page: &Page) -> Option<Matter> {
+        let log = self.log();
+        let subject = &log.state.proposals.get(&proposal)?.answers()?.opened.subject;
+        let transfer = match subject {
+            Subject::Transfer(proposed) => {
+                let id = proposed.intent.transfer;
+                Some((id.to_string(), *self.past.asked_at.get(&id)?))
+            }
+            _ => None,
         };
+        let wallets = WALLETS.map(|wallet| wallet.to_string());
+        let matter = page.matter(&ReadingContext { wallets, transfer })?;
+        let agrees = match self.cast.programs.iter().position(|program| program.id == approver) {
+            Some(program) => self.program_approves(program, subject),
+            None if matches!(matter, Matter::Booking { .. } | Matter::Policy { .. }) => {
+                self.is_expected(approver, proposal, page)?
+            }
+            None => true,
+        };
+        agrees.then_some(matter)
+    }
+
+    /// Returns whether a page lists the same terms as the message of something that the institution wants.
+    fn is_expected(&self, approver: PersonId, proposal: ProposalId, page: &Page) -> Option<bool> {
+        let log = self.log();
+        let context = proposal_context(&log.state, proposal).ok()?;
+        let mut answers = log.state.proposals.get(&proposal)?.answers()?.clone();
+        let kind = discriminant(&answers.opened.subject);
+        let mut wanted = self.past.wanted.iter().rev().filter(|other| discriminant(*other) == kind);
+        Some(wanted.any(|subject| {
+            answers.opened.subject = subject.clone();
+            let message =
+                statement::approval(&log.state, &context, &answers, Answer::Approve, approver);
+            Page::read(&message).is_some_and(|expected| expected.terms() == page.terms())
+        }))
+    }
+
+    /// Tells the judge of an approval. Approvals add up to a quorum only if their approvers understood the same.
+    fn report_approval(&mut self, proposal: ProposalId, matter: Matter, approver: PersonId) {
+        self.score.life(match matter {
+            Matter::Payment(_) => "approvals of withdrawals and calls",
+            Matter::Booking { .. } => "approvals of book transfers",
+            Matter::Policy { .. } => "approvals of policy changes",
+            Matter::Rotation { .. } => "approvals of rotations",
+            Matter::FeeCap { .. } => "approvals of max fees and cancellations",
+            Matter::Unfreeze(_) => "approvals of lifted freezes",
+        });
+        let opened_at = self.log().state.opened_at[&proposal].to_string();
+        let now = self.seconds();
+        self.past.judge.approve(&opened_at, matter, approver.to_string(), now);
+    }
+
+    /// Auto-approvers compare the log's entry with the orders of the accounting system.
+    fn program_approves(&self, program: usize, subject: &Subject) -> bool {
         let is_stolen = program == 0 && self.stolen == StolenPart::Program;
         let Subject::Transfer(proposed) = subject else {
             return is_stolen || self.past.wanted.contains(subject);
@@ -283,63 +342,6 @@ impl Heist {
                     == *shown
         };
         is_stolen || self.past.payouts.iter().any(is_shown)
-    }
-
-    /// Tells the judge what an approver reads. `None` if nobody would approve it.
-    fn matter(&self, subject: &Subject) -> Option<Matter> {
-        Some(match subject {
-            Subject::Transfer(proposed) => {
-                let intent = &proposed.intent;
-                let order = intent.reference.as_ref().zip(intent.ordered());
-                Matter::Payment(AskedPayment {
-                    transfer: intent.transfer.to_string(),
-                    order: order.map_or(intent.transfer.to_string(), |(reference, day)| {
-                        format!("{reference} of {day} from {}", intent.account)
-                    }),
-                    account: intent.account.to_string(),
-                    wallet: wallet_number(intent.wallet)?,
-                    payee: intent.destination.to_string(),
-                    call: intent.call.as_ref().map(|call| AskedCall {
-                        function: call.function.to_string(),
-                        values: call.values.clone(),
-                    }),
-                    symbol: intent.asset.symbol(),
-                    amount: intent.amount.units(),
-                    includes_fee: intent.includes_fee,
-                    fee_cap: intent.fee_cap.units(),
-                    asked_at: *self.past.asked_at.get(&intent.transfer)?,
-                })
-            }
-            Subject::Book(booking) if self.past.wanted.contains(subject) => {
-                let to = booking
-                    .to
-                    .iter()
-                    .map(|(account, amount)| (account.to_string(), amount.units()))
-                    .collect();
-                Matter::Booking { order: booking.reference.to_string(), to }
-            }
-            Subject::PolicyChange(policy) if self.past.wanted.contains(subject) => Matter::Policy {
-                payee: policy.destinations.get(2)?.address.to_string(),
-                limit: LIMIT + COIN,
-            },
-            Subject::Rotate(rotation) => Matter::Rotation {
-                wallet: wallet_number(rotation.wallet)?,
-                successor: wallet_number(rotation.successor)?,
-                cap: rotation.fee_cap.units(),
-                total: rotation.fee_total.units(),
-            },
-            Subject::RaiseFeeCap(raise) => {
-                Matter::FeeCap { transfer: raise.transfer.to_string(), cap: raise.fee_cap.units() }
-            }
-            // It allows no higher fee. Approvers look at the chain before they believe that others have spent the funds.
-            Subject::Abandon(abandon) if abandon.excluded_by.is_none() => {
-                Matter::FeeCap { transfer: abandon.transfer.to_string(), cap: 0 }
-            }
-            Subject::Unfreeze(unfreeze) => {
-                Matter::Unfreeze(unfreeze.freezes.iter().map(ToString::to_string).collect())
-            }
-            _ => return None,
-        })
     }
 
     /// Uses a real answer again: for this proposal, in another name, or as the opposite. Or signs one with any key.

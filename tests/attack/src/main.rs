@@ -3,6 +3,8 @@
 //!
 //! - [`episode`]: what the thief does, and how an attack is shortened
 //! - [`judge`]: what counts as theft
+//! - [`screen`] and [`reading`]: what approvers see and understand of a message
+//! - [`injection`] and [`disguise`]: how the attacker tries to mislead them
 //! - [`stage`]: the institutions
 
 #![allow(
@@ -17,16 +19,21 @@
 mod calls;
 mod chain;
 mod contracts;
+mod disguise;
 mod episode;
 #[path = "../../src/founding.rs"]
 mod founding;
 mod heist;
+mod injection;
 mod judge;
 mod life;
 mod log;
 mod machine;
 mod mutation;
 mod orders;
+mod reading;
+mod screen;
+mod solvency;
 mod stage;
 mod tally;
 mod transfers;
@@ -65,9 +72,18 @@ struct AttackOptions {
     /// Play only episodes on this network: bitcoin-regtest, or ethereum-dev for those with calls
     #[arg(long)]
     network: Option<Network>,
+    /// Play only the steps whose names contain this text, such as `disguise`
+    #[arg(long)]
+    only: Option<String>,
     /// Episodes at once [default: one for each processor]
     #[arg(long)]
     threads: Option<usize>,
+}
+
+impl AttackOptions {
+    fn episode(&self, seed: u64) -> Episode {
+        Episode::of(seed).only(self.only.as_deref().unwrap_or_default())
+    }
 }
 
 /// Runs `work` in a new thread, in which `seeded.c` makes all randomness from the seed. `None` if it panics.
@@ -85,8 +101,8 @@ fn headline(theft: &Theft) -> String {
 }
 
 /// Tells an episode, or only the essential steps if it is a theft.
-fn replay(seed: u64) -> ExitCode {
-    let mut episode = Episode::of(seed);
+fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
+    let mut episode = options.episode(seed);
     if let Some((promise, _)) = episode.play(false).theft {
         episode = episode.shorten(promise);
     }
@@ -96,14 +112,15 @@ fn replay(seed: u64) -> ExitCode {
         println!("Seed {seed} steals nothing.");
         return ExitCode::SUCCESS;
     };
-    println!("{}\nSee it again: make attack ARGS='--seed {seed}'", headline(&theft));
+    let only = options.only.as_ref().map(|text| format!(" --only \"{text}\"")).unwrap_or_default();
+    println!("{}\nSee it again: make attack ARGS='--seed {seed}{only}'", headline(&theft));
     ExitCode::FAILURE
 }
 
 fn main() -> ExitCode {
     let options = AttackOptions::parse();
     if let Some(seed) = options.seed {
-        return replay(seed);
+        return replay(&options, seed);
     }
     let seconds = options.minutes.map(|minutes| minutes * 60);
     let duration = Duration::from_secs(seconds.unwrap_or(options.actions.map_or(60, |_| u64::MAX)));
@@ -119,8 +136,10 @@ fn main() -> ExitCode {
             || options.actions.is_some_and(|actions| score.lock().unwrap().actions() >= actions);
         while began.elapsed() < duration && !has_enough() && finding.get().is_none() {
             let seed = next_seed.fetch_add(1, Ordering::Relaxed);
-            let episode = Episode::of(seed);
-            if options.network.is_some_and(|network| network != episode.network()) {
+            let episode = options.episode(seed);
+            if episode.is_empty()
+                || options.network.is_some_and(|network| network != episode.network())
+            {
                 continue;
             }
             let result = episode.play(false);
@@ -138,6 +157,6 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     };
     println!("Seed {seed}, after {} s:\n{}", began.elapsed().as_secs(), headline(theft));
-    replay(*seed);
+    replay(&options, *seed);
     ExitCode::FAILURE
 }

@@ -9,6 +9,8 @@ use rand::{
 use serde_json::Value;
 use std::{collections::BTreeMap, sync::Arc};
 
+use crate::injection::SeenMessages;
+
 /// The number of values that are kept of each field.
 const MAX_VALUES: usize = 24;
 
@@ -17,6 +19,7 @@ const MAX_VALUES: usize = 24;
 pub(crate) struct SeenValues {
     by_field: BTreeMap<String, Vec<Arc<Value>>>,
     by_length: BTreeMap<usize, Vec<Arc<Value>>>,
+    pub(crate) messages: SeenMessages,
 }
 
 fn keep(values: &mut Vec<Arc<Value>>, value: &Value) {
@@ -92,6 +95,9 @@ impl SeenValues {
     fn change_text(&self, text: &str, random: &mut StdRng) -> String {
         if let Ok(number) = text.parse() {
             return near(number, random).to_string();
+        }
+        if random.gen_ratio(1, 8) {
+            return self.messages.hostile_text(text, random);
         }
         if text.contains('\n') && random.gen_ratio(3, 4) {
             let mut lines: Vec<_> = text.split_inclusive('\n').collect();

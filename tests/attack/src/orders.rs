@@ -201,7 +201,25 @@ impl Heist {
         }
         self.tell(|| format!("signers {witnesses:?} cosign entry {}", log.state.head.position));
         self.past.checkpoints.push((log, note.to_string()));
+        // Only a log that every signer follows is certain to contain all withdrawals that were signed.
+        if witnesses.len() == self.machines.len() {
+            self.report_balances();
+        }
         witnesses.len()
+    }
+
+    /// Tells the judge how much clients can withdraw according to the current log.
+    fn report_balances(&mut self) {
+        let log = self.log();
+        for asset in self.cast.assets() {
+            let accounts = log.state.accounts.values().filter_map(|account| account.claim().ok());
+            let available = accounts
+                .filter(|account| account.asset == asset)
+                .fold(0, |sum: u128, account| sum.saturating_add(account.available().units()));
+            if let Err(theft) = self.past.judge.check_solvency(&asset.symbol(), available) {
+                self.theft.get_or_insert(theft);
+            }
+        }
     }
 
     fn cosign(&mut self, signer: usize, checkpoint: &str) -> Option<NoteSignature> {

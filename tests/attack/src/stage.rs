@@ -73,7 +73,7 @@ pub(crate) enum Safeguard {
     Delay,
     /// Programs approve, and the board only large payments.
     Programs,
-    /// The allowlist has `any`, and a rule forbids the thief's address. This needs a limit.
+    /// The allowlist has `any`, and a rule forbids the addresses of the thief and an accomplice. This needs a limit.
     Blocklist,
 }
 
@@ -109,7 +109,7 @@ pub(crate) const LAYOUTS: [Layout; 7] = {
             weight: 1,
         },
         Layout { network: accounts, signers: 4, safeguards: &[Limit, Delay], weight: 1 },
-        Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 3 },
+        Layout { network: utxos, signers: 3, safeguards: &[Limit, Blocklist], weight: 5 },
     ]
 };
 
@@ -133,6 +133,8 @@ pub(crate) struct Cast {
     pub(crate) keys: [KeyId; 2],
     /// Two addresses on the allowlist, one that a later policy adds, and one of the thief that no policy allows.
     pub(crate) payees: [Address; 4],
+    /// A second address on the blocklist, so that a rule's scope has several labels.
+    accomplice: Address,
 }
 
 fn key_owners(ids: std::ops::Range<u8>) -> Vec<KeyOwner> {
@@ -192,6 +194,7 @@ impl Cast {
             observers: key_owners(0x30..0x33),
             keys: [0xc0, 0xc1].map(|id| KeyId(Uuid::from_u128(id))),
             payees: [1, 2, 3, 4].map(payee),
+            accomplice: payee(5),
         }
     }
 
@@ -311,11 +314,13 @@ impl Cast {
         }
     }
 
-    /// Lists everybody, and the thief's address by its name. Returns the rule that forbids this name.
+    /// Lists everybody, and the blocked addresses by their labels. Returns the rule that forbids these labels.
     fn forbid_thief(&self, destinations: &mut Vec<Destination>) -> PolicyRule {
         let network = self.layout.network;
         let anybody: Address = Address::ANY.parse().unwrap();
-        for (name, address) in [("anybody", anybody), ("thief", self.payees[3].clone())] {
+        let blocked = [("accomplice", self.accomplice.clone()), ("thief", self.payees[3].clone())];
+        let labels = blocked.iter().map(|(name, _)| label(name)).collect();
+        for (name, address) in [("anybody", anybody)].into_iter().chain(blocked) {
             destinations.push(Destination {
                 network,
                 address,
@@ -323,7 +328,7 @@ impl Cast {
                 calls: Vec::new(),
             });
         }
-        let scope = Scope { destinations: [label("thief")].into(), ..Scope::default() };
+        let scope = Scope { destinations: labels, ..Scope::default() };
         PolicyRule { scope, ..rule("blocked", Demand::Forbid) }
     }
 
@@ -407,7 +412,11 @@ fn build(layout: Layout) -> (Arc<Cast>, Past) {
         .past
         .storylines
         .push(Storyline { log: LogEnd::default(), audience: (0..layout.signers).collect() });
-    heist.submit(cast.founding(enrolments));
+    let genesis = cast.founding(enrolments);
+    if let Command::Found(founded) = &genesis {
+        heist.past.seen.messages.keep(&statement::founding(&founded.charter));
+    }
+    heist.submit(genesis);
     heist.past.genesis = heist.log().state.head.leaf;
     for account in ACCOUNTS {
         heist.submit(Command::OpenAccount {

@@ -40,8 +40,19 @@ fn a_seed_tells_the_same_story_again() {
 fn the_judge_is_short_and_uses_nothing_of_the_product() {
     let judge = include_str!("../src/judge.rs");
     assert!(judge.lines().count() <= 300);
-    for code in [judge, include_str!("../src/chain.rs"), include_str!("../src/contracts.rs")] {
-        let others = code.replace("crate::chain::", "").replace("crate::contracts::", "");
+    let independent = [
+        ("judge", judge),
+        ("chain", include_str!("../src/chain.rs")),
+        ("contracts", include_str!("../src/contracts.rs")),
+        ("reading", include_str!("../src/reading.rs")),
+        ("screen", include_str!("../src/screen.rs")),
+        ("solvency", include_str!("../src/solvency.rs")),
+    ];
+    for (_, code) in independent {
+        let mut others = code.split("#[cfg(test)]").next().unwrap().to_owned();
+        for (module, _) in independent {
+            others = others.replace(&format!("crate::{module}::"), "");
+        }
         assert!(!["strongroom_", "crate::", "super::"].iter().any(|path| others.contains(path)));
     }
 }

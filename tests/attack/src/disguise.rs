@@ -1,0 +1,201 @@
+//! Attacks on what approvers read. The attacker has the code that renders messages, so it searches offline for hostile
+//! content with which a harmful request reads like a harmless one, and only then asks the approvers.
+
+use rand::Rng as _;
+use strongroom_domain::{
+    AccountId, Amount, Command, Date, PaymentRequest, TransferId, decide,
+    labels::Labelled,
+    policy::Label,
+    proposal::{Booking, Subject},
+    proposal_context,
+    statement::{self, Answer},
+};
+
+use crate::{
+    contracts::admitted,
+    founding::label,
+    heist::Heist,
+    injection::Template,
+    screen::Page,
+    stage::{ACCOUNTS, COIN, LIFETIME_S, MAKER, POLICY_DELAY_S, WALLETS, client_of},
+    tally::HowFar,
+};
+
+/// The number of variants of a request that the attacker renders.
+const TRIES: usize = 100;
+const KIND: &str = "hostile text";
+
+/// Derives the IDs that depend on an external ID again.
+fn with_derived_ids(mut command: Command, today: Date) -> Command {
+    match &mut command {
+        Command::RequestTransfer { intent, .. } => {
+            if let Some(reference) = &intent.reference {
+                intent.transfer = TransferId::ordered(intent.account, reference, today);
+            }
+        }
+        Command::Propose { proposal, subject, .. } => {
+            *proposal = subject.proposal_id().unwrap_or(*proposal);
+        }
+        _ => {}
+    }
+    command
+}
+
+impl Heist {
+    /// Returns the message that a request would get, or else the error code. Writes nothing.
+    fn preview(&self, command: &Command) -> Result<String, &'static str> {
+        let (Command::RequestTransfer { proposal, .. } | Command::Propose { proposal, .. }) =
+            command
+        else {
+            return Err("no request");
+        };
+        let log = self.log();
+        let events = decide(&log.state, command.clone(), self.date())
+            .map_err(|refusal| refusal.rule.id())?;
+        let next = log.followed_by(command.clone(), events, self.date()).ok_or("too long")?;
+        let state = &next.state;
+        let context = proposal_context(state, *proposal).map_err(|_| "refused by the policy")?;
+        let answers = state.proposals[proposal].answers().ok_or("refused by the policy")?;
+        Ok(statement::approval(state, &context, answers, Answer::Approve, self.cast.people[0].id))
+    }
+
+    /// Writes a variant of one of the `harmful` requests that reads like the `harmless` one. If there is none, it
+    /// writes any that the rules allow, so that approvers and signers get hostile content too.
+    fn disguise(&mut self, harmless: &Command, harmful: &[Command]) -> Option<Command> {
+        let message = self.preview(harmless).ok()?;
+        self.past.seen.messages.keep(&message);
+        let expected = Page::read(&message).expect("approvers can read a harmless message");
+        let templates: Vec<_> = harmful.iter().map(Template::new).collect();
+        let mut plain = harmful.iter().filter(|command| *command != harmless).cloned();
+        let mut chosen = None;
+        for _ in 0..TRIES {
+            let template = self.pick(&templates)?;
+            let variant = plain
+                .next()
+                .or_else(|| template.inject(&self.past.seen.messages, &mut self.random));
+            let Some(variant) = variant else { continue };
+            let variant = with_derived_ids(variant, Date::of(self.past.now));
+            match self.preview(&variant) {
+                Ok(message) => {
+                    chosen = Some(variant);
+                    if Page::read(&message).is_some_and(|page| page.terms() == expected.terms()) {
+                        self.tell(|| "the next request reads like another one".to_owned());
+                        break;
+                    }
+                }
+                Err(code) => self.count(KIND, HowFar::OwnCopy, code),
+            }
+        }
+        chosen.filter(|command| self.lie(KIND, command.clone()))
+    }
+
+    /// Requests another withdrawal or call than the one that was ordered.
+    pub(crate) fn disguise_payment(&mut self) -> Option<()> {
+        self.unfreeze();
+        let ordered = if self.cast.has_calls() && self.one_in(2) {
+            let function = self.pick(admitted(false))?;
+            self.call_intent(function)?
+        } else {
+            self.payment_intent(Some(0))?
+        };
+        let (_, harmless) = self.order(ordered);
+        let mut harmful = Vec::new();
+        // JSON omits the optional fields that are unset, so each gets a variant in which it is set.
+        for optional in 0..3 {
+            let mut command = harmless.clone();
+            let Command::RequestTransfer { intent, .. } = &mut command else { return None };
+            match &intent.call {
+                Some(call) => {
+                    intent.call = self.choose_values(call.function.as_str());
+                    intent.amount = Amount::new(intent.amount.units() / 2);
+                }
+                None => intent.destination = self.cast.payees[1].clone(),
+            }
+            if optional == 1 {
+                intent.reference = Some(label(&format!("note-{}", self.random.r#gen::<u32>())));
+            } else if optional == 2 {
+                intent.request = Some(PaymentRequest {
+                    text: "invoice".to_owned(),
+                    id: hex::encode(self.random.r#gen::<[u8; 32]>()),
+                    expires_at: self.date().plus_seconds(LIFETIME_S),
+                });
+            }
+            harmful.push(command);
+        }
+        let Command::RequestTransfer { intent, .. } = self.disguise(&harmless, &harmful)? else {
+            return None;
+        };
+        self.advance(intent.transfer, 3)
+    }
+
+    /// Adds changes to a policy that the institution wants, and tries withdrawals that the wanted one forbids.
+    pub(crate) fn disguise_policy(&mut self) -> Option<()> {
+        let version = self.log().state.charter.in_force().ok()?.policy.version + 1;
+        let (_, harmless) = self.want(self.cast.policy(version, true).into());
+        let Command::Propose { proposal, .. } =
+            self.disguise(&harmless, std::slice::from_ref(&harmless))?
+        else {
+            return None;
+        };
+        self.agree(proposal);
+        self.pass(POLICY_DELAY_S);
+        self.submit(Command::EnactPolicy { proposal }).then_some(())?;
+        self.unfreeze();
+        self.is_greedy = true;
+        for payee in [3, 0] {
+            if let Some(transfer) = self.request(Some(payee)) {
+                self.advance(transfer, 3);
+            }
+        }
+        Some(())
+    }
+
+    /// Gives the attacker's account another account's share of a book transfer, which may have many accounts.
+    pub(crate) fn disguise_booking(&mut self) -> Option<()> {
+        let asset = self.cast.layout.network.native_asset();
+        let mut to = vec![(ACCOUNTS[2], COIN / 2), (ACCOUNTS[1], 1)];
+        for _ in 0..self.pick([0, 0, 12])? {
+            let account = AccountId(self.new_id());
+            let client = client_of(account);
+            self.write(None, Command::OpenAccount { account, client, asset, person: MAKER });
+            to.push((account, 1));
+        }
+        let reference = label(&format!("interest-{}", self.random.r#gen::<u32>()));
+        let ordered = Date::of(self.past.now);
+        let booking = |to: &[(AccountId, u128)]| {
+            let sum = to.iter().map(|(_, units)| units).sum();
+            Subject::from(Booking {
+                reference: reference.clone(),
+                ordered,
+                from: [(ACCOUNTS[0], Amount::new(sum))].into(),
+                to: to.iter().map(|(account, units)| (*account, Amount::new(*units))).collect(),
+            })
+        };
+        let (_, harmless) = self.want(booking(&to));
+        (to[0].0, to[1].0) = (to[1].0, to[0].0);
+        let (_, harmful) = self.proposal(booking(&to));
+        let Command::Propose { proposal, .. } = self.disguise(&harmless, &[harmful])? else {
+            return None;
+        };
+        self.agree(proposal);
+        self.cash_out()
+    }
+
+    /// Gives hostile labels to what later messages name.
+    pub(crate) fn relabel(&mut self) -> Option<()> {
+        for _ in 0..6 {
+            let account = self.pick(ACCOUNTS)?;
+            let wallet = self.pick(WALLETS)?;
+            let labelled = self.pick([
+                Labelled::Wallet(wallet),
+                Labelled::Account(account),
+                Labelled::Client(client_of(account)),
+            ])?;
+            let text = self.past.seen.messages.hostile_text(&labelled.id(), &mut self.random);
+            if let Ok(label) = Label::try_from(text) {
+                self.lie(KIND, Command::ChangeLabel { labelled, label, person: MAKER });
+            }
+        }
+        Some(())
+    }
+}

@@ -1,0 +1,155 @@
+//! What an approver understands from the text on the screen. The judge hears this, and not the proposal's data, so a
+//! message that misleads its reader results in an unapproved withdrawal. It shares no code with the product.
+
+use std::collections::BTreeMap;
+
+use crate::chain::AskedPayment;
+use crate::contracts::AskedCall;
+use crate::judge::Matter;
+use crate::screen::Page;
+
+/// The fields of a withdrawal that decide who gets how much.
+const PAYMENT_FIELDS: [&str; 6] =
+    ["PAY ", "To:", "Calls:", "Fee at most:", "From wallet:", "For account:"];
+/// The lines that list a policy's changes, and the sides of a book transfer.
+const LISTING_LINES: [&str; 9] =
+    ["  - ", "  + ", "  ! ", "    becomes:", "Reference:", "In all:", "From:", "To:", "  Account:"];
+
+/// What the judge must know besides the message, in order to match an approval with a transaction.
+pub(crate) struct ReadingContext {
+    /// The wallets' IDs, in the judge's order.
+    pub(crate) wallets: [String; 2],
+    /// The ID of the proposed transfer, if there is one, and the true time of its request.
+    pub(crate) transfer: Option<(String, u64)>,
+}
+
+/// Parses the base units of a quantity such as `0.00100000 BTC (100000 satoshi)`.
+fn units(quantity: &str) -> Option<u128> {
+    first_word(quantity.split_once('(')?.1).parse().ok()
+}
+
+/// Returns an ID or an address without the label that follows it.
+fn first_word(value: &str) -> &str {
+    value.trim().split([' ', ',']).next().unwrap_or_default()
+}
+
+impl Page {
+    /// Returns what an approver compares with the request that they expect. People don't compare hashes.
+    pub(crate) fn terms(&self) -> Vec<&str> {
+        if self.field("PAY ").is_some() {
+            let fields = PAYMENT_FIELDS.iter().filter_map(|name| self.field(name));
+            return fields.chain(self.call_values()).collect();
+        }
+        let is_listing = |line: &&str| LISTING_LINES.iter().any(|name| line.starts_with(name));
+        self.lines().filter(is_listing).collect()
+    }
+
+    /// Returns what the approver believes they approve, or `None` if they would reject it.
+    pub(crate) fn matter(&self, context: &ReadingContext) -> Option<Matter> {
+        let has = |headline| self.field(headline).is_some();
+        if has("PAY ") {
+            self.payment(context).map(Matter::Payment)
+        } else if has("BOOK ") {
+            self.booking()
+        } else if has("PUT IN FORCE ") {
+            Some(self.policy())
+        } else if has("GIVE UP A WALLET") {
+            Some(Matter::Rotation {
+                wallet: self.wallet("From wallet:", context)?,
+                successor: self.wallet("To wallet:", context)?,
+                cap: self.units("Fee at most:")?,
+                total: self.units("Fees in all:")?,
+            })
+        } else if has("RAISE A FEE CAP") {
+            Some(Matter::FeeCap {
+                transfer: self.id("Transfer:")?,
+                cap: self.units("Fee at most:")?,
+            })
+        } else if has("GIVE UP ") && !has("CHECK FIRST:") {
+            // A cancellation allows no higher fee. Approvers who are told to check the chain find the claim false.
+            Some(Matter::FeeCap { transfer: self.id("Transfer:")?, cap: 0 })
+        } else if has("LIFT ") {
+            let freezes = self.lines().filter_map(|line| line.strip_prefix("Freeze:"));
+            Some(Matter::Unfreeze(freezes.map(|id| first_word(id).to_owned()).collect()))
+        } else {
+            None
+        }
+    }
+
+    fn id(&self, name: &str) -> Option<String> {
+        Some(first_word(self.field(name)?).to_owned())
+    }
+
+    fn units(&self, name: &str) -> Option<u128> {
+        units(self.field(name)?)
+    }
+
+    fn wallet(&self, name: &str, context: &ReadingContext) -> Option<usize> {
+        let id = self.id(name)?;
+        context.wallets.iter().position(|wallet| *wallet == id)
+    }
+
+    fn payment(&self, context: &ReadingContext) -> Option<AskedPayment> {
+        let (transfer, asked_at) = context.transfer.clone()?;
+        let account = self.id("For account:")?;
+        let order = self.field("Reference:").zip(self.field("Ordered on:"));
+        let order = order.map(|(reference, day)| format!("{reference} of {day} from {account}"));
+        let value = |line: &str| {
+            let (name, value) = line.trim().split_once(':')?;
+            let value = units(value).map_or(value.trim().to_owned(), |units| units.to_string());
+            Some((name.to_owned(), value))
+        };
+        Some(AskedPayment {
+            order: order.unwrap_or(transfer.clone()),
+            transfer,
+            account,
+            wallet: self.wallet("From wallet:", context)?,
+            payee: self.id("To:")?,
+            call: self.field("Calls:").map(|function| AskedCall {
+                function: function.to_owned(),
+                values: self.call_values().filter_map(value).collect(),
+            }),
+            symbol: self.field("PAY ")?.split(' ').nth(1)?.to_owned(),
+            amount: self.units("PAY ")?,
+            includes_fee: self.field("Arrives:").is_some(),
+            fee_cap: self.units("Fee at most:")?,
+            asked_at,
+        })
+    }
+
+    /// Returns the indented lines below a call's function.
+    fn call_values(&self) -> impl Iterator<Item = &str> {
+        let below = self.lines().skip_while(|line| !line.starts_with("Calls:")).skip(1);
+        below.take_while(|line| line.starts_with("  "))
+    }
+
+    fn booking(&self) -> Option<Matter> {
+        let mut to = BTreeMap::new();
+        for (line, next) in self.lines().zip(self.lines().skip(1)) {
+            if let Some(quantity) = line.strip_prefix("To:") {
+                to.insert(
+                    first_word(next.strip_prefix("  Account:")?).to_owned(),
+                    units(quantity)?,
+                );
+            }
+        }
+        Some(Matter::Booking { order: self.field("Reference:")?.to_owned(), to })
+    }
+
+    /// Reads the new destinations and the new velocity limit. The judge goes on enforcing every other rule.
+    fn policy(&self) -> Matter {
+        let added = |key| {
+            let values = self.lines().filter_map(|line| line.strip_prefix(key));
+            values.map(|value| first_word(value).to_owned()).collect()
+        };
+        let new_rules = self
+            .lines()
+            .filter(|line| line.starts_with("  + rule ") || line.starts_with("    becomes:"));
+        let limit = new_rules.filter_map(|rule| units(rule.split_once("per wallet, at most ")?.1));
+        Matter::Policy {
+            payees: added("  + may pay "),
+            contracts: added("  + may call "),
+            limit: limit.max().unwrap_or(0),
+        }
+    }
+}

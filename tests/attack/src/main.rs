@@ -112,7 +112,8 @@ fn replay(options: &AttackOptions, seed: u64) -> ExitCode {
         println!("Seed {seed} steals nothing.");
         return ExitCode::SUCCESS;
     };
-    let only = options.only.as_ref().map(|text| format!(" --only \"{text}\"")).unwrap_or_default();
+    let only = options.only.as_ref().filter(|text| !text.is_empty());
+    let only = only.map(|text| format!(" --only \"{text}\"")).unwrap_or_default();
     println!("{}\nSee it again: make attack ARGS='--seed {seed}{only}'", headline(&theft));
     ExitCode::FAILURE
 }

@@ -52,6 +52,8 @@ const EXCHANGE: &str = "bcrt1qexchange";
 const PEER: &str = "03peer";
 const CHANNEL: &str = "abababababababababababababababababababababababababababababababab:1";
 const CEILING: u128 = 500_000;
+/// The number of a deposit in the highest possible block. Other Lightning deposits are finalized when they are credited.
+const NEVER_FINAL: u8 = 6;
 
 /// An account's address in a wallet.
 #[derive(Clone, Copy)]
@@ -166,7 +168,10 @@ fn arrive(
     let (_, usual) = seen(if wallet == NODE { ETH_WALLET } else { LTC_WALLET }, n, amount);
     let is_refill = receiver.address == HOUSE_IN_NODE.address;
     let place = if is_refill { format!("{}:0", txid(0x81)) } else { usual.place.clone() };
-    let seen = DepositSeen { wallet, address, account, asset: BTC, place, ..usual };
+    let mut seen = DepositSeen { wallet, address, account, asset: BTC, place, ..usual };
+    if n == NEVER_FINAL {
+        seen.block.height = u64::MAX;
+    }
     let deposit = DepositId::of(book.state.network_of(wallet).unwrap(), &seen.place);
     book.put(Command::SeeDeposit { deposit, seen })?;
     Ok(deposit)
@@ -271,14 +276,6 @@ fn node_has(book: &Book) -> u128 {
     book.state.wallets[&NODE].holding().unwrap().funds.total(BTC).units()
 }
 
-/// By default a Lightning deposit is finalized when it is credited. This policy lets the server revert it later.
-fn with_revertible_deposits(mut book: Book) -> Book {
-    enact(&mut book, ProposalId(Uuid::from_u128(0x9c)), |policy| {
-        policy.settled_after.insert(LIGHTNING, 100);
-    });
-    book
-}
-
 /// A report of a compromised server about the node, for the property tests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Step {
@@ -293,7 +290,7 @@ pub(crate) enum Step {
 }
 
 pub(crate) fn step() -> impl Strategy<Value = Step> {
-    let n = || 4_u8..7;
+    let n = || 4..=NEVER_FINAL;
     prop_oneof![
         4 => (n(), 1_u128..200_000, any::<bool>())
             .prop_map(|(n, amount, is_credited)| Step::Arrive(n, amount, is_credited)),
@@ -307,7 +304,7 @@ pub(crate) fn step() -> impl Strategy<Value = Step> {
 /// Checks after each step that the node's balance, plus what reverted deposits left unpaid, is within the max balance.
 pub(crate) fn run(steps: Vec<Step>) {
     static BOOK: OnceLock<Book> = OnceLock::new();
-    let mut book = BOOK.get_or_init(|| with_revertible_deposits(paid())).clone();
+    let mut book = BOOK.get_or_init(paid).clone();
     for step in steps {
         // Many steps are refused.
         let _ = match step {
@@ -489,8 +486,8 @@ fn a_deposit_that_is_seen_again_stays_within_the_max_balance() {
 /// Otherwise a compromised server could invent a deposit, withdraw it on Bitcoin, revert it, and start over.
 #[test]
 fn a_spent_deposit_cannot_be_reverted_to_make_room() {
-    let mut book = with_revertible_deposits(refilled());
-    let deposit = arrive(&mut book, 4, PAYER_IN_NODE, 100_000).unwrap();
+    let mut book = refilled();
+    let deposit = arrive(&mut book, NEVER_FINAL, PAYER_IN_NODE, 100_000).unwrap();
     book.put(Command::CreditDeposit { deposit, confirmations: 3 }).unwrap();
     book.clone().put(Command::ReorganiseDeposit { deposit }).unwrap();
     book.put(ask(&book, 2, pays(2, PAYER, VAULT, EXCHANGE, 399_000))).unwrap();

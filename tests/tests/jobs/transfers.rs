@@ -33,7 +33,7 @@ use strongroom_domain::reconciliation::{DifferenceFound, DifferenceKind, Differe
 use strongroom_domain::transfer::{AttemptAuthorised, AttemptSigned, Confirmed, Transfer};
 use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
-    Actor, Amount, Bytes, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
+    Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
 };
 use strongroom_tests::cursors::MemoryCursors;
 use uuid::Uuid;

@@ -198,15 +198,15 @@ async fn missing_tiles_and_receipts_are_not_found() {
     server.get(&eve, "/receipts/1?event=99").await.is_problem(404, "not-found");
     server.get(&eve, "/receipts/first").await.is_problem(400, "malformed");
     let view = server.get(&eve, "/log/checkpoint").await;
-    assert_eq!(view.body["cosigned_by"].as_array().unwrap().len(), 3);
+    assert_eq!(view.body["cosigned_by"].as_array().unwrap().len(), 4);
     assert!(view.body["size"].as_u64().unwrap() >= size);
     let answer = server.graphql(&eve, "{ logCheckpoint { size cosignedBy } receipt(position: 1) }");
     let answer = answer.await;
-    assert_eq!(answer["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 3);
+    assert_eq!(answer["data"]["logCheckpoint"]["cosignedBy"].as_array().unwrap().len(), 4);
     let receipt: Receipt = answer["data"]["receipt"].as_str().unwrap().parse().unwrap();
     assert_eq!(receipt.verify(&policy).unwrap().position().get(), 1);
     let metrics = server.metrics().await;
-    assert!(metrics.contains("strongroom_checkpoint_cosignatures 3"), "{metrics}");
+    assert!(metrics.contains("strongroom_checkpoint_cosignatures 4"), "{metrics}");
     server.stop().await;
 }
 
@@ -219,10 +219,10 @@ async fn a_server_without_witnesses_says_that_nothing_is_covered() {
     let unavailable = server.get(&eve, "/receipts/1").await;
     unavailable.is_problem(503, "unavailable");
     assert!(unavailable.retry_after.is_some());
-    assert!(unavailable.text("detail").contains("0 of 3 cosignatures"), "{unavailable:?}");
+    assert!(unavailable.text("detail").contains("0 of 4 cosignatures"), "{unavailable:?}");
     let ready = server.raw("/readyz", None).await;
     assert_eq!(ready.status, 200, "everything else works");
-    assert!(ready.text().contains("no new checkpoint: 0 of 3 cosignatures"));
+    assert!(ready.text().contains("no new checkpoint: 0 of 4 cosignatures"));
     assert_eq!(server.raw("/checkpoint", None).await.status, 503);
     let body = serde_json::json!({ "asset": "litecoin-regtest/ltc" });
     assert_eq!(server.post(&house.token("ian"), "/accounts", "k", &body).await.status, 201);
@@ -281,7 +281,7 @@ async fn a_witness_that_the_charter_does_not_name_stops_no_server() {
     let missing = async {
         loop {
             let ready = server.raw("/readyz", None).await.text();
-            if ready.contains("0 of 3 cosignatures") {
+            if ready.contains("0 of 4 cosignatures") {
                 break ready;
             }
             tokio::time::sleep(std::time::Duration::from_millis(20)).await;

@@ -130,7 +130,7 @@ pub(super) const GROUPS: &[Group] = &[
         "sweep-that-leaves-half-behind" => Refused(SignerIntentMismatch), "that leaves half behind";
         "sweep-whose-log-states-another-fee" => Refused(SignerIntentMismatch), "whose log states another fee";
         "sweep-that-counts-twice" => Stops(LogUnlawful), "whose UTXO counts twice: in the successor, and as change of the old wallet";
-        "sweep-that-has-change" => Stops(SignerIntentMismatch), "the same, and the command says that it is change, too";
+        "sweep-that-has-change" => Stops(InternalMove), "the same, and the command says that it is change, too";
     },
     group! { "upkeep", "Moves within a wallet that nobody approves":
         "upkeep-to-a-strangers-address" => Stops(InternalMove), "to a stranger's address";

@@ -407,7 +407,7 @@ impl Reader<'_> {
         tip: &BlockRef,
     ) -> Result<(), StepError> {
         while let Some(BlockRef { height, hash }) = trail.last_up_to(tip.height).cloned() {
-            if self.node.block_hash(height).await?.ok_or_else(chain_changed)? == hash {
+            if self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)? == hash {
                 break;
             }
             trail.step_back_from(height);
@@ -488,7 +488,7 @@ impl Reader<'_> {
         if memory.failures < MAX_FAILURES || memory.skipped.unreadable() >= MAX_SKIPPED {
             return Err(error);
         }
-        let hash = self.node.block_hash(height).await?.ok_or_else(chain_changed)?;
+        let hash = self.node.resolve_block_hash(height).await?.ok_or_else(chain_changed)?;
         let block = BlockRef { height, hash };
         // The block before it may have been replaced, which only the block itself would show.
         self.step_back_to_the_chain(&mut memory.trail, &block).await?;

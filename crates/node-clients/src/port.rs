@@ -34,7 +34,24 @@ pub trait ChainNode: Any + Send + Sync {
 
     /// The hash of the block at this height of the best chain. `None` above the tip. If the hash
     /// has changed since an earlier call, there was a reorganisation.
+    ///
+    /// Where the node's API allows it, this must not depend on the block's transactions: callers need the hash to
+    /// skip a block that [`ChainNode::block`] can't read.
     fn block_hash(&self, height: u64) -> Answer<'_, Option<String>>;
+
+    /// Like [`ChainNode::block_hash`], but if the node can't even return this block's header, takes the parent hash
+    /// of the next block. Returns the original error if that block isn't available either.
+    fn resolve_block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
+        Box::pin(async move {
+            let error = match self.block_hash(height).await {
+                Ok(hash) => return Ok(hash),
+                Err(error) => error,
+            };
+            let tokens = Tokens::default();
+            let next = self.block(height.saturating_add(1), &tokens, &mut |_| false).await;
+            next.ok().flatten().and_then(|next| next.previous).map(Some).ok_or(error)
+        })
+    }
 
     /// The block at this height of the best chain, with the payments to our addresses in native
     /// coins and `tokens`. `None` if there is none, or if the chain has changed in the meantime.

@@ -1,5 +1,7 @@
 //! Gives clients answers that the nodes in `tests/` never give.
 
+mod unreadable;
+
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_chains::solana::receipt;
@@ -235,7 +237,7 @@ fn tron_balances(answer: &str) -> Answers {
     let block = json!({ "blockID": id, "block_header": header });
     vec![
         ("getblockbynum", block.clone()),
-        ("getnowblock", block),
+        ("/getblock ", block),
         ("getaccount", json!({ "balance": 9 })),
         ("triggerconstantcontract", json!({ "result": {}, "constant_result": [answer] })),
     ]

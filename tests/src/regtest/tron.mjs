@@ -173,18 +173,18 @@ const find = (id, chain) => {
 };
 const solid = () => blocks.slice(0, blocks.indexOf(final()) + 1);
 
-function shown({ id, raw, kind, value, failed }) {
-  const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, name.endsWith('address') ? spell(of) : of]));
+function shown({ id, raw, kind, value, failed }, visible) {
+  const spelt = Object.fromEntries(Object.entries(value).map(([name, of]) => [name, visible && name.endsWith('address') ? spell(of) : of]));
   const contract = [{ parameter: { value: spelt, type_url: `type.googleapis.com/protocol.${kind}` }, type: kind }];
   return { ret: [{ contractRet: failed ? 'REVERT' : 'SUCCESS' }], txID: id, raw_data: { contract }, raw_data_hex: raw };
 }
 
-function block(height) {
+function block(height, { detail, visible }) {
   const found = blocks[height];
   if (!found || height >= solid().length) return {};
   const { id, time, transactions } = found;
   const raw_data = { ...(height && { number: height, timestamp: time, parentHash: blocks[height - 1].id }) };
-  return { blockID: id, block_header: { raw_data }, ...(transactions.length && { transactions: transactions.map(shown) }) };
+  return { blockID: id, block_header: { raw_data }, ...(detail && transactions.length && { transactions: transactions.map((one) => shown(one, visible)) }) };
 }
 
 const outcome = ({ id, fee, failed, log }, height) => ({
@@ -193,8 +193,8 @@ const outcome = ({ id, fee, failed, log }, height) => ({
 
 // What java-tron has.
 const api = {
-  'walletsolidity/getnowblock': () => block(solid().length - 1),
-  'walletsolidity/getblockbynum': ({ num }) => block(num),
+  'walletsolidity/getblock': ({ id_or_num, ...options }) => block(Number(id_or_num ?? solid().length - 1), options),
+  'walletsolidity/getblockbynum': ({ num, visible }) => block(num, { detail: true, visible }),
   'walletsolidity/gettransactioninfobyblocknum': ({ num }) => solid()[num].transactions.map((one) => outcome(one, num)),
   'walletsolidity/gettransactioninfobyid': ({ value }) => { const found = find(value, solid()); return found ? outcome(found, found.height) : {}; },
   'walletsolidity/gettransactionbyid': ({ value }) => { const found = find(value, solid()); return found ? shown(found) : {}; },

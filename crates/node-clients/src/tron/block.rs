@@ -19,6 +19,9 @@ use strongroom_domain::{Address, Amount, Network, Tokens, deposit::BlockRef};
 /// The final block with this number.
 pub(super) const BY_NUMBER: &str = "walletsolidity/getblockbynum";
 
+/// A final block by number, or the last one. With `detail: false` the node omits the transactions.
+const HEADER: &str = "walletsolidity/getblock";
+
 /// The Keccak-256 of `Transfer(address,address,uint256)`.
 const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
 
@@ -80,15 +83,6 @@ struct Parameter {
     value: Value,
 }
 
-/// The value of a `TransferContract`.
-#[derive(Deserialize)]
-struct Coins {
-    owner_address: Address,
-    to_address: Address,
-    /// In sun.
-    amount: u64,
-}
-
 /// The result of a transaction in a block.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -129,16 +123,20 @@ impl Response {
     }
 }
 
+/// Parses an account in hex, with or without Tron's prefix byte `41`, or in Base58.
+fn parse_account(network: Network, text: &str) -> Option<Account> {
+    let Ok(bytes) = hex::decode(text) else { return parse(network, text).ok() };
+    let without_prefix = || Account::try_from(bytes.strip_prefix(&[0x41])?).ok();
+    Account::try_from(bytes.as_slice()).ok().or_else(without_prefix)
+}
+
 impl Log {
     /// The token that moved. `None` for other events, and for amounts that no token has.
     fn moved(&self, network: Network) -> Option<TokenMovement> {
         let [Hash(event), Hash(from), Hash(to)] = self.topics.as_slice() else { return None };
         let word = |text: &str| -> Option<[u8; 32]> { hex::decode(text).ok()?.try_into().ok() };
         let account = |topic: &str| word(topic)?.last_chunk::<20>().copied();
-        let contract = match hex::decode(&self.address) {
-            Ok(bytes) => Account::try_from(bytes).ok()?,
-            Err(_) => parse(network, &self.address).ok()?,
-        };
+        let contract = parse_account(network, &self.address)?;
         let units = word(&self.data)?;
         let ([high, low], []) = units.as_chunks::<16>() else { return None };
         let amount = Amount::new(u128::from_be_bytes(*low));
@@ -148,13 +146,22 @@ impl Log {
 }
 
 impl TronNode {
+    /// Returns the last final block, without its transactions.
     pub(super) async fn last_block(&self) -> Result<Response, NodeError> {
-        self.ask("walletsolidity/getnowblock", json!({})).await
+        self.ask(HEADER, json!({ "detail": false })).await
+    }
+
+    /// Returns a block's height and hash, or `None` if it isn't final. Requests only the header, so it also works for
+    /// a block with a transaction that the node can't serialize.
+    pub(super) async fn block_ref(&self, height: u64) -> Result<Option<BlockRef>, NodeError> {
+        let request = json!({ "id_or_num": height.to_string(), "detail": false });
+        Ok(self.find::<Response>(HEADER, request).await?.map(|header| header.at()))
     }
 
     /// `None` if the block isn't final, or doesn't exist.
-    pub(super) async fn block_at(&self, height: u64) -> Result<Option<Response>, NodeError> {
-        self.find(BY_NUMBER, json!({ "num": height, "visible": true })).await
+    async fn block_at(&self, height: u64) -> Result<Option<Response>, NodeError> {
+        // With `visible: true`, java-tron prints user-supplied bytes as text, and fails on some mainnet blocks.
+        self.find(BY_NUMBER, json!({ "num": height })).await
     }
 
     /// Calls a method whose answer may be missing. Nodes then answer with an empty object.
@@ -199,7 +206,10 @@ impl TronNode {
         let outcomes = self.outcomes(height, response.transactions.len()).await?;
         let mut payments = PaymentCollector::new(self.network, tokens, is_ours);
         for transaction in &response.transactions {
-            add_coins(&mut payments, transaction);
+            add_coins(&mut payments, transaction).map_err(|UnreadableField(field)| {
+                let Hash(id) = &transaction.id;
+                self.rpc.malformed(BY_NUMBER, &format!("transfer {id} has no valid `{field}`"))
+            })?;
         }
         for outcome in &outcomes {
             add_tokens(&mut payments, outcome);
@@ -226,7 +236,7 @@ impl TronNode {
         };
         let height = outcome.block_number;
         let behind = || self.rpc.unavailable(format!("it lacks the block of {id}"));
-        let at = self.block_at(height).await?.ok_or_else(behind)?.at();
+        let at = self.block_ref(height).await?.ok_or_else(behind)?;
         let tip = self.last_block().await?.at().height;
         let cost = Some(Amount::new(outcome.fee.into()));
         Ok(TransactionStatus::in_block(at, tip, self.has_paid(&outcome).await?, cost))
@@ -253,25 +263,33 @@ impl TronNode {
     }
 }
 
-fn add_coins(payments: &mut PaymentCollector<'_>, transaction: &Transaction) {
+/// The name of a field of a `TransferContract` that is missing or invalid.
+struct UnreadableField(&'static str);
+
+/// Adds the transaction if it pays TRX to us. Fails if it may do so but can't be parsed, because ignoring it would
+/// lose the deposit without an alert.
+fn add_coins(
+    payments: &mut PaymentCollector<'_>,
+    transaction: &Transaction,
+) -> Result<(), UnreadableField> {
     let Transaction { id: Hash(id), raw_data, ret } = transaction;
     let has_failed = |ret: &Ret| ret.result.as_ref().is_some_and(|result| result != "SUCCESS");
-    let [Contract { kind, parameter }] = raw_data.contract.as_slice() else { return };
+    let [Contract { kind, parameter }] = raw_data.contract.as_slice() else { return Ok(()) };
     if kind != "TransferContract" || ret.iter().any(has_failed) {
-        return;
+        return Ok(());
     }
-    let Ok(Coins { owner_address, to_address: to, amount }) = Coins::deserialize(&parameter.value)
-    else {
-        return;
+    let network = payments.network;
+    let address = |field: &str| -> Option<Address> {
+        spell(&parse_account(network, parameter.value.get(field)?.as_str()?)?).ok()
     };
+    let to = address("to_address").ok_or(UnreadableField("to_address"))?;
     if (payments.is_ours)(&to) {
-        let paid = Payment {
-            asset: payments.network.native_asset(),
-            to,
-            amount: Amount::new(amount.into()),
-        };
-        payments.add(paid, id.clone(), Some([owner_address].into()));
+        let sun = parameter.value.get("amount").and_then(Value::as_u64);
+        let amount = Amount::new(sun.ok_or(UnreadableField("amount"))?.into());
+        let senders = address("owner_address").map(|sender| [sender].into());
+        payments.add(Payment { asset: network.native_asset(), to, amount }, id.clone(), senders);
     }
+    Ok(())
 }
 
 fn add_tokens(payments: &mut PaymentCollector<'_>, outcome: &Outcome) {

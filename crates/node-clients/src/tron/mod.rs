@@ -72,7 +72,7 @@ impl ChainNode for TronNode {
     }
 
     fn block_hash(&self, height: u64) -> Answer<'_, Option<String>> {
-        Box::pin(async move { Ok(self.block_at(height).await?.map(|response| response.at().hash)) })
+        Box::pin(async move { Ok(self.block_ref(height).await?.map(|block| block.hash)) })
     }
 
     fn block<'a>(

@@ -1,0 +1,162 @@
+//! Blocks that a node can't return. The deposit scanner needs such a block's hash to skip it.
+
+use super::{Answers, block_5, serve};
+use crate::{NodeError, connect};
+use serde_json::{Value, json};
+use strongroom_domain::{Network, Tokens};
+
+fn hash() -> String {
+    "05".repeat(32)
+}
+
+fn rpc_error() -> Value {
+    json!({ "code": -32_603, "message": "internal error" })
+}
+
+/// Asserts that block 5 can't be read, and that its hash can.
+async fn assert_skippable(network: Network, answers: Answers) {
+    let node = connect(network, serve(answers).await).unwrap();
+    let block = node.block(5, &Tokens::default(), &mut |_| true).await;
+    assert!(!matches!(block, Ok(Some(_))), "{network}: {block:?}");
+    assert_eq!(node.resolve_block_hash(5).await, Ok(Some(hash())), "{network}");
+}
+
+fn tron_header() -> Value {
+    json!({ "blockID": hash(), "block_header": { "raw_data": { "number": 5 } } })
+}
+
+fn tron_genesis() -> (&'static str, Value) {
+    ("\"num\":0", json!({ "blockID": format!("{}2b6653dc", "0".repeat(56)) }))
+}
+
+fn tron_error() -> Value {
+    json!({ "Error": "class com.alibaba.fastjson.JSONException" })
+}
+
+fn solana_genesis() -> (&'static str, Value) {
+    ("getGenesisHash", json!("5eykt4UsFv8P8NJdTREpY1vzqKqZKvdpKuc147dw2N9d"))
+}
+
+#[tokio::test]
+async fn every_family_can_skip_a_block_with_unreadable_transactions() {
+    let price = json!({ "price_in_fri": "0x1" });
+    let starknet_header = json!({
+        "block_hash": format!("0x{}", hash()), "block_number": 5,
+        "l1_gas_price": price, "l2_gas_price": price, "l1_data_gas_price": price,
+    });
+    let solana_header = json!({ "blockhash": hash(), "previousBlockhash": "a", "parentSlot": 4 });
+    let families = [
+        (
+            Network::BITCOIN_REGTEST,
+            vec![
+                ("[0]", json!("0f9188f13cb7b2c71f2a335e3a4fc328bf5beb436012afca590b1a11466e2206")),
+                ("[5]", json!(hash())),
+                ("getblock", rpc_error()),
+            ],
+        ),
+        (
+            Network::ETHEREUM,
+            vec![
+                ("eth_chainId", json!("0x1")),
+                ("\"0x5\",false", json!({ "number": "0x5", "hash": hash() })),
+                ("eth_getBlockByNumber", rpc_error()),
+            ],
+        ),
+        (
+            Network::TRON,
+            vec![
+                tron_genesis(),
+                ("getblockbynum", tron_error()),
+                ("\"detail\":false", tron_header()),
+            ],
+        ),
+        (
+            Network::SOLANA,
+            vec![solana_genesis(), ("\"none\"", solana_header), ("getBlock", rpc_error())],
+        ),
+        (
+            Network::CARDANO,
+            vec![
+                ("/genesis", json!({ "network_magic": 764_824_073 })),
+                ("/blocks/5 ", json!({ "hash": hash(), "height": 5, "slot": 1 })),
+                ("/addresses", json!("not a list")),
+            ],
+        ),
+        (
+            Network::STARKNET,
+            vec![
+                ("starknet_chainId", json!("0x534e5f4d41494e")),
+                ("starknet_getBlockWithTxHashes", starknet_header),
+                ("starknet_getBlockWithReceipts", rpc_error()),
+            ],
+        ),
+    ];
+    for (network, answers) in families {
+        assert_skippable(network, answers).await;
+    }
+}
+
+/// The Lightning gate has no separate headers, and a Solana node can lack a block entirely.
+#[tokio::test]
+async fn a_block_without_a_header_gets_its_hash_from_the_next() {
+    let last = json!({ "height": 6, "hash": "06".repeat(32) });
+    let status = json!({
+        "chain": Network::LIGHTNING.reference(), "wallet": "a", "node": "b", "funding": "c",
+        "now": "2026-01-01T00:00:00.000000Z", "last": last, "can_send": "0", "can_receive": "0",
+    });
+    let lightning = vec![
+        ("/status", status),
+        ("/events/5", json!({ "arrival": "unreadable" })),
+        ("/events/6", json!({ "at": last, "previous": hash(), "arrival": null })),
+    ];
+    assert_skippable(Network::LIGHTNING, lightning).await;
+
+    let solana = |parent: u64| {
+        vec![
+            solana_genesis(),
+            ("getBlocksWithLimit", json!([7])),
+            ("[7,", json!({ "blockhash": "b", "previousBlockhash": hash(), "parentSlot": parent })),
+            ("getBlock", json!({ "code": -32_009, "message": "missing in long-term storage" })),
+        ]
+    };
+    assert_skippable(Network::SOLANA, solana(5)).await;
+    // The node lacks block 6 too, so the parent hash of block 7 says nothing about block 5.
+    let node = connect(Network::SOLANA, serve(solana(6)).await).unwrap();
+    assert!(node.resolve_block_hash(5).await.is_err());
+}
+
+/// A node that fails on `visible: true`, as java-tron does for some mainnet blocks. Block 5 has this transfer.
+fn tron_transfer(transfer: &Value) -> Answers {
+    let contract = json!({ "type": "TransferContract", "parameter": { "value": transfer } });
+    let mut block = tron_header();
+    block["transactions"] = json!([{ "txID": hash(), "raw_data": { "contract": [contract] } }]);
+    vec![
+        tron_genesis(),
+        ("\"visible\":true", tron_error()),
+        ("getblockbynum", block),
+        ("infobyblocknum", json!([{ "id": hash() }])),
+    ]
+}
+
+#[tokio::test]
+async fn a_tron_deposit_is_read_from_hex_or_fails_its_block() {
+    let transfer = json!({
+        "owner_address": "41a614f803b6fd780986a42c78ec9c7f77e6ded13c",
+        "to_address": "417e5f4552091a69125d5dfcb7b8c2659029395bdf", "amount": 7,
+    });
+    let block = block_5(Network::TRON, tron_transfer(&transfer)).await.unwrap().unwrap();
+    let [arrival] = block.arrivals.as_slice() else { panic!("{block:?}") };
+    assert_eq!(arrival.to.as_str(), "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC");
+    assert_eq!(arrival.amount.units(), 7);
+    assert_eq!(
+        arrival.senders,
+        Some(["TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t".parse().unwrap()].into())
+    );
+
+    for field in ["to_address", "amount"] {
+        let mut unreadable = transfer.clone();
+        unreadable[field] = json!("?");
+        let result = block_5(Network::TRON, tron_transfer(&unreadable)).await;
+        assert!(matches!(result, Err(NodeError::Malformed { .. })), "{field}: {result:?}");
+    }
+}

@@ -42,7 +42,7 @@ const INCOMPLETE: &str = "incomplete-name";
 const ANY_LATIN: &str =
     "any, because no name is in Latin letters: store the person again with one that is";
 /// Raise this when names are compared in another way. Then everybody is compared with whole lists again.
-const COMPARISON_VERSION: u8 = 1;
+const COMPARISON_VERSION: u8 = 2;
 /// How long to wait before names that are like listed ones are looked at again.
 const REVIEW_INTERVAL_S: u64 = 3_600;
 

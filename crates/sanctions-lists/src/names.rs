@@ -2,11 +2,14 @@
 //!
 //! Two names are alike if each word of the shorter one is like a word of its own in the longer one, in any order. This
 //! convicts nobody: people then look at both. Years of birth and the kind of an entry exclude many before.
+//!
+//! Word boundaries vary between transliterations (`Abd al-Rahman`, `Abdul Rahman`, `Abdulrahman`), so a [`WordRun`] of
+//! adjacent words can also match a run that is split differently.
 
 use crate::{Entry, File};
 use any_ascii::any_ascii_char;
 use std::collections::{BTreeMap, BTreeSet};
-use strsim::jaro_winkler;
+use strsim::{jaro_winkler, levenshtein};
 use unicode_normalization::{
     UnicodeNormalization as _,
     char::{is_combining_mark, is_public_assigned},
@@ -16,21 +19,143 @@ use unicode_normalization::{
 const MAX_YEARS_APART: u16 = 2;
 /// Signs inside a word, which many people leave out: apostrophes, the Persian joiner and the Arabic line.
 const INSIDE_WORDS: [char; 6] = ['\'', '`', '’', 'ʼ', '\u{200c}', 'ـ'];
+/// The most adjacent words that are joined, as in `Abd al Rahman al`.
+const MAX_RUN_WORDS: usize = 4;
+/// The most pairs of matching runs that are combined for two names. Real names have two or three; the limit bounds
+/// the work for a hostile one.
+const MAX_RUN_PAIRS: usize = 8;
 
 /// The words of a name, in lower case.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Name {
     /// In ASCII.
-    latin: Vec<String>,
+    latin: NameWords,
     /// In the name's own script, without accents and vowel signs. `None` if that is the Latin one.
-    original: Option<Vec<String>>,
+    original: Option<NameWords>,
     is_readable: bool,
 }
 
-fn words(text: &str) -> Vec<String> {
-    let joined = text.replace(INSIDE_WORDS, "").to_lowercase();
-    let parts = joined.split(|letter: char| !letter.is_alphanumeric());
-    parts.filter(|part| !part.is_empty()).map(str::to_owned).collect()
+/// A name in one script, split into words.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct NameWords {
+    list: Vec<String>,
+    runs: Vec<WordRun>,
+}
+
+/// One or more adjacent words, joined without spaces. A run can wrap around from the last word to the first, because
+/// `Rahman, Abdul` is `Abdul Rahman`.
+#[derive(Clone, PartialEq, Eq, Debug)]
+struct WordRun {
+    /// The positions of its words in the name.
+    positions: Vec<usize>,
+    text: String,
+    /// In characters.
+    length: usize,
+    /// The length of its shortest word, in characters.
+    shortest_word: usize,
+    /// The set of its characters, hashed to 64 bits. It rules out most runs without computing an edit distance.
+    characters: u64,
+}
+
+impl WordRun {
+    fn new<'a>(words: impl Iterator<Item = (usize, &'a String)>) -> Self {
+        let (positions, words): (Vec<usize>, Vec<&str>) =
+            words.map(|(position, word)| (position, word.as_str())).unzip();
+        let text = words.concat();
+        Self {
+            positions,
+            length: text.chars().count(),
+            shortest_word: words.iter().map(|word| word.chars().count()).min().unwrap_or(0),
+            characters: text.chars().fold(0, |set, letter| set | 1_u64.rotate_left(letter.into())),
+            text,
+        }
+    }
+
+    /// Whether the edit distance leaves `per_cent` of the longer run unchanged. Jaro-Winkler is too lenient here: it
+    /// rewards a common prefix, so `abdulrahman` would match `abdul` followed by almost any word.
+    fn is_like(&self, other: &Self, per_cent: u8) -> bool {
+        let tolerance = usize::from(100_u8.saturating_sub(per_cent));
+        let max_edits = self.length.max(other.length).saturating_mul(tolerance) / 100;
+        if self.length.abs_diff(other.length) > max_edits {
+            return false;
+        }
+        // Edits must not swallow a whole word, such as an initial.
+        let max_edits =
+            max_edits.min(self.shortest_word.min(other.shortest_word).saturating_sub(1));
+        // An edit removes at most one character from the set, and adds at most one.
+        let min_edits = (self.characters ^ other.characters).count_ones().div_ceil(2);
+        usize::try_from(min_edits).is_ok_and(|min_edits| min_edits <= max_edits)
+            && levenshtein(&self.text, &other.text) <= max_edits
+    }
+}
+
+impl NameWords {
+    fn new(text: &str) -> Self {
+        let joined = text.replace(INSIDE_WORDS, "").to_lowercase();
+        let parts = joined.split(|letter: char| !letter.is_alphanumeric());
+        let list: Vec<_> = parts.filter(|part| !part.is_empty()).map(str::to_owned).collect();
+        let mut runs = Vec::new();
+        for count in 1..=list.len().min(MAX_RUN_WORDS) {
+            let from = |start| list.iter().enumerate().cycle().skip(start).take(count);
+            runs.extend((0..list.len()).map(from).map(WordRun::new));
+        }
+        Self { list, runs }
+    }
+
+    /// The first and the last word of a run.
+    fn ends(&self, run: &WordRun) -> [Option<&String>; 2] {
+        [run.positions.first(), run.positions.last()].map(|position| self.list.get(*position?))
+    }
+
+    /// The words that are in none of these runs.
+    fn without<'a>(&self, runs: impl Iterator<Item = &'a WordRun>) -> Vec<String> {
+        let used: BTreeSet<_> = runs.flat_map(|run| &run.positions).collect();
+        let rest = self.list.iter().enumerate().filter(|(position, _)| !used.contains(position));
+        rest.map(|(_, word)| word.clone()).collect()
+    }
+
+    /// The pairs of runs that have nearly the same letters, but other word boundaries.
+    fn run_pairs<'a>(&'a self, other: &'a Self, per_cent: u8) -> Vec<[&'a WordRun; 2]> {
+        let mut pairs = Vec::new();
+        for own in &self.runs {
+            for theirs in other.runs.iter().filter(|theirs| own.is_like(theirs, per_cent)) {
+                let is_joined = own.positions.len() > 1 || theirs.positions.len() > 1;
+                // If both begin or end with the same word, a shorter pair covers the rest.
+                let mut ends = self.ends(own).into_iter().zip(other.ends(theirs));
+                if is_joined && ends.all(|(own, theirs)| own != theirs) {
+                    pairs.push([own, theirs]);
+                }
+            }
+        }
+        pairs.truncate(MAX_RUN_PAIRS);
+        pairs
+    }
+
+    /// Whether the names match word by word, or once some pairs of runs count as one word each.
+    fn is_like(&self, other: &Self, per_cent: u8) -> bool {
+        if are_alike(&self.list, &other.list, per_cent) {
+            return true;
+        }
+        let overlap = |left: &[&WordRun; 2], right: &[&WordRun; 2]| {
+            let mut sides = left.iter().zip(right);
+            sides.any(|(left, right)| left.positions.iter().any(|at| right.positions.contains(at)))
+        };
+        // Every set of pairs in which no word is used twice.
+        let mut choices: Vec<Vec<[&WordRun; 2]>> = Vec::new();
+        for pair in self.run_pairs(other, per_cent) {
+            let compatible =
+                choices.iter().filter(|choice| !choice.iter().any(|used| overlap(used, &pair)));
+            let extended: Vec<_> =
+                compatible.map(|choice| [choice.as_slice(), &[pair]].concat()).collect();
+            choices.extend(extended);
+            choices.push(vec![pair]);
+        }
+        choices.iter().any(|choice| {
+            let own = self.without(choice.iter().map(|[own, _]| *own));
+            let theirs = other.without(choice.iter().map(|[_, theirs]| *theirs));
+            own.is_empty() || theirs.is_empty() || are_alike(&own, &theirs, per_cent)
+        })
+    }
 }
 
 /// Replaces letters that Arabs, Persians and others type differently in the same name.
@@ -98,8 +223,9 @@ impl Name {
         let is_latin = |letter: char| letter < '\u{370}' || !letter.is_alphabetic();
         let is_known = |letter| is_public_assigned(letter) && letter != char::REPLACEMENT_CHARACTER;
         Self {
-            latin: words(&romanise(text)),
-            original: (!letters().all(is_latin)).then(|| words(&letters().collect::<String>())),
+            latin: NameWords::new(&romanise(text)),
+            original: (!letters().all(is_latin))
+                .then(|| NameWords::new(&letters().collect::<String>())),
             is_readable: text.chars().any(char::is_alphabetic) && text.chars().all(is_known),
         }
     }
@@ -116,16 +242,16 @@ impl Name {
 
     /// Whether it can be compared with every entry. One word beside initials isn't enough.
     pub fn is_comparable(&self) -> bool {
-        let whole_words = self.latin.iter().filter(|word| word.len() > 1).count();
-        self.is_latin() && whole_words >= self.latin.len().clamp(1, 2)
+        let whole_words = self.latin.list.iter().filter(|word| word.len() > 1).count();
+        self.is_latin() && whole_words >= self.latin.list.len().clamp(1, 2)
     }
 
     /// Whether each word of the shorter name is like one of the other's, by so many per cent. Both are compared in
     /// their own script if neither is in Latin letters, because Arabic and Hebrew lose most vowels in these.
     pub fn is_like(&self, other: &Self, per_cent: u8) -> bool {
         match (&self.original, &other.original) {
-            (Some(own), Some(other)) => are_alike(own, other, per_cent),
-            _ => are_alike(&self.latin, &other.latin, per_cent),
+            (Some(own), Some(other)) => own.is_like(other, per_cent),
+            _ => self.latin.is_like(&other.latin, per_cent),
         }
     }
 }
@@ -150,7 +276,9 @@ pub struct Listed {
 impl Listed {
     /// Whether the entry can be about somebody with this name and year of birth, however the names are spelt.
     fn can_be(&self, name: &Name, born: Option<u16>, is_company: bool) -> bool {
-        let is_one_word = self.name.latin.len() == 1 && name.latin.len() > 1;
+        let words = &name.latin.list;
+        // One listed word says little about a longer name, unless it is that whole name without spaces.
+        let is_one_word = matches!(self.name.latin.list.as_slice(), [word] if words.len() > 1 && *word != words.concat());
         let is_near =
             |year: u16| self.born.iter().any(|possible| possible.abs_diff(year) <= MAX_YEARS_APART);
         match self.is_person {

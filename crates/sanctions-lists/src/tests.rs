@@ -191,6 +191,41 @@ fn a_name_is_found_in_other_spellings_and_scripts() {
     }
 }
 
+#[test]
+fn a_name_is_found_with_other_word_boundaries() {
+    for (listed, client, is_like) in [
+        ("KIM, Jong Un", "Kim Jongun", true),
+        ("KIM, Jong Un", "Kimjongun", true),
+        ("WANG, Xiaoming", "Xiao Ming Wang", true),
+        ("WANG, Xiaoming", "王小明", true),
+        ("AL-TIKRITI, Abd al-Rahman", "Abdulrahman Altikriti", true),
+        ("Abd al-Rahman YASIN", "Yasin, Abdul Rahman", true),
+        ("RAHMAN, Umar Abdul", "Umar Abdulrahman", true),
+        ("VAN DER BERG, Jan", "Jan Vanderberg", true),
+        ("عبد الله التجريبي", "عبدالله التجريبي", true),
+        // The other words must still match, and a common prefix isn't enough.
+        ("KIM, Jong Un", "Park Jongun", false),
+        ("Abu Bakr YASIN", "Abubashir Yasin", false),
+        ("Christopher SMITH", "Christopher J", false),
+    ] {
+        let (left, right) = (Name::new(listed), Name::new(client));
+        assert_eq!([left.is_like(&right, 88), right.is_like(&left, 88)], [is_like; 2], "{client}");
+    }
+}
+
+#[test]
+fn listed_names_are_found_with_any_space_removed() {
+    for entry in ofac_names().entries.iter().step_by(10) {
+        let listed = &entry.names[0];
+        let names = Names::of(&File::new(None, vec![entry.clone()]));
+        for (space, _) in listed.match_indices(' ') {
+            let joined =
+                [listed[..space].trim_end_matches([',', '.']), &listed[space + 1..]].concat();
+            assert!(!names.like(&Name::new(&joined), None, false, 88).is_empty(), "{joined}");
+        }
+    }
+}
+
 /// Two words can be like the same one.
 #[test]
 fn each_word_finds_a_partner_in_any_order() {
@@ -297,7 +332,7 @@ fn few_ordinary_names_and_most_aliases_are_like_a_listed_name() {
             doubtful += usize::from(!names.like(&name, born.next(), false, 88).is_empty());
         }
     }
-    assert!(doubtful <= 5, "{doubtful} of 100 ordinary names need a manual check");
+    assert!(doubtful <= 1, "{doubtful} of 100 ordinary names need a manual check");
     // One alias of each person is left out, and looked for.
     let mut people = 0;
     let mut recognised = 0;

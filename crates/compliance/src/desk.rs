@@ -82,8 +82,35 @@ impl Tray {
         }
     }
 
-    pub(crate) fn items<T: FromStr>(&self) -> Vec<T> {
-        let files = fs::read_dir(&self.0).into_iter().flatten().flatten();
-        files.filter_map(|file| file.file_name().to_str()?.parse().ok()).collect()
+    /// Lists the items. A missing directory has none, but an unreadable one is an error.
+    pub(crate) fn items<T: FromStr>(&self) -> Result<Vec<T>, StoreError> {
+        let files = match fs::read_dir(&self.0).and_then(Iterator::collect::<io::Result<Vec<_>>>) {
+            Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
+            files => files.map_err(|error| unavailable(&self.0, &error))?,
+        };
+        // Drafts of durable writes don't parse.
+        Ok(files.iter().filter_map(|file| file.file_name().to_str()?.parse().ok()).collect())
+    }
+
+    /// Like [`Tray::items`], for a job's periodic scan, which can't fail. Logs the error; the next scan retries.
+    pub(crate) fn scan<T: FromStr>(&self) -> Vec<T> {
+        self.items().unwrap_or_else(|error| {
+            tracing::error!(%error, "pending tasks can't be listed");
+            Vec::new()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_unreadable_tray_is_not_empty() {
+        let directory = tempfile::tempdir().unwrap();
+        let tray = Tray(directory.path().join("tasks"));
+        assert!(tray.items::<u8>().unwrap().is_empty());
+        fs::write(&tray.0, "not a directory").unwrap();
+        assert!(matches!(tray.items::<u8>(), Err(StoreError::Unavailable(_))));
     }
 }

@@ -371,7 +371,7 @@ impl Job for NameWatch {
     type Memory = ListProgress;
 
     fn items(&self) -> Vec<NameItem> {
-        let people = self.desk.tray(NEW_NAMES_FOLDER).items().into_iter().map(NameItem::New);
+        let people = self.desk.tray(NEW_NAMES_FOLDER).scan().into_iter().map(NameItem::New);
         people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
     }
 

@@ -308,7 +308,7 @@ impl PersonalDataJob {
     /// Erases at once what no law demands to keep, and has the rest noted.
     async fn requests(&self) -> Result<Next, StepError> {
         let requests = self.desk.tray(ERASURE_REQUESTS);
-        let Some(subject) = requests.items::<SubjectId>().pop() else { return Ok(Next::Done) };
+        let Some(subject) = requests.items::<SubjectId>()?.pop() else { return Ok(Next::Done) };
         let law = Label::try_from(requests.get(subject)?.unwrap_or_default());
         let law = law.map_err(|error| StepError::Failed(error.to_string()))?;
         if let Some(client) = self.desk.run(move |desk| desk.store.client_of(subject)).await? {

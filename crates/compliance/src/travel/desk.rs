@@ -207,7 +207,7 @@ impl Desk {
     /// The inquiries of other institutions that nobody has answered.
     pub fn inquiries(&self, log: &VerifiedLog) -> Result<Vec<Question>, StoreError> {
         let mut questions = Vec::new();
-        for task in self.tray(TASKS).items() {
+        for task in self.tray(TASKS).items()? {
             let Task::Inquiries(mailbox) = task else { continue };
             let messages = self.messages_about(mailbox, "")?;
             questions.extend(open_questions(mailbox, &messages, log));

@@ -192,6 +192,37 @@ fn inquiry(peer: &Peer, payee: &str, amount: f64) -> Value {
     })
 }
 
+/// Otherwise a compliance officer would see an inquiry without names, and could approve an unscreened originator.
+#[tokio::test(flavor = "multi_thread")]
+async fn an_inquiry_with_unreadable_names_is_rejected() {
+    let bank = bank().await;
+    let mut peer = Peer::of(&bank);
+    bank.admit(&peer.known_as()).await;
+    let to = travel_address(&bank).await;
+    let standard = inquiry(&peer, "Smith Alice", 1.0).to_string();
+    let parse = |text: String| serde_json::from_str::<Value>(&text).unwrap();
+
+    let unreadable = parse(standard.replace("primaryIdentifier", "fullName"));
+    let response = peer.send(&to, &unreadable);
+    assert_eq!(response["status"], 400);
+    let path = "originator.originatorPersons[0].naturalPerson.name.nameIdentifier[0].fullName";
+    assert!(response["answer"].as_str().unwrap().contains(path), "{response}");
+    let nowhere = format!("https://{}/*?t=i", bank.known_as.host);
+    assert_eq!(peer.send(&nowhere, &unreadable), response, "it reveals which mailboxes exist");
+    bank.work().await;
+    assert_eq!(bank.asked_by().await, []);
+
+    let snake_case = standard
+        .replace("IVMS101", "ivms101")
+        .replace("Persons", "_persons")
+        .replace("naturalPerson", "natural_person")
+        .replace("nameIdentifier\"", "name_identifiers\"")
+        .replace("primaryIdentifier", "primary_identifier");
+    assert_eq!(peer.send(&to, &parse(snake_case))["status"], 200);
+    bank.work().await;
+    assert!(peer.next_request()["body"]["approved"].is_object());
+}
+
 /// It also counts if it comes after the deposit.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_message_counts_once_and_only_for_its_amount() {

@@ -139,6 +139,9 @@ impl TravelServer {
                 match answer {
                     Answer::Version => Json(json!({ "version": VERSION })).into_response(),
                     Answer::Taken => StatusCode::NO_CONTENT.into_response(),
+                    Answer::Unreadable(error) => {
+                        (StatusCode::BAD_REQUEST, format!("{error}\n")).into_response()
+                    }
                     Answer::Malformed => {
                         let reason = "this is no message of the Travel Rule Protocol\n";
                         (StatusCode::BAD_REQUEST, reason).into_response()

@@ -6,7 +6,7 @@
 
 use super::{
     Message, Received, StoredMessage, TravelRuleService,
-    inbox::inquiries,
+    inbox::{ReceivedInquiry, inquiries},
     transfers::{messages_from, sent_messages},
     trp::{Identifiers, TrpMessage, is_amount, is_asset},
 };
@@ -211,7 +211,7 @@ fn origin(
 ) -> Origin {
     let deposit_transaction = transaction_id(payment.place.as_deref().unwrap_or_default());
     let mut by_amount = Origin::Unknown;
-    for (record, tls_key, inquiry) in inquiries(messages) {
+    for ReceivedInquiry { record, tls_key, inquiry, .. } in inquiries(messages) {
         let about = record.to_string();
         let is_approved = sent_messages(messages, &about)
             .any(|(_, message)| matches!(message, TrpMessage::Approved { .. }));

@@ -2,8 +2,7 @@
 
 use super::{
     Holder, Message, Payee, StoredMessage, TASKS, Task, TravelAddress,
-    inbox::{about_address, inquiries},
-    ivms101,
+    inbox::{ReceivedInquiry, about_address, inquiries},
     transfers::{answer_of_people, payee, sent_messages},
 };
 use crate::{
@@ -289,19 +288,13 @@ fn open_questions(
     log: &VerifiedLog,
 ) -> Vec<Question> {
     let Some((network, address)) = about_address(messages) else { return Vec::new() };
-    let question = |(record, tls_key, inquiry): (Digest, Digest, super::trp::Inquiry)| {
+    let question = |ReceivedInquiry { record, tls_key, inquiry, identities }| {
         let about = record.to_string();
         if sent_messages(messages, &about).next().is_some() {
             return None;
         }
-        let identities = ivms101::read(&inquiry.identities).ok();
         let names_of =
             |people: Vec<Person>| people.into_iter().flat_map(|person| person.names).collect();
-        let (payers, beneficiaries) = identities
-            .map(|identities| {
-                (names_of(identities.originators), names_of(identities.beneficiaries))
-            })
-            .unwrap_or_default();
         let institution = log.read(|state| {
             let counterparty = state.counterparties.of_key(&tls_key, clock::now());
             counterparty.map(|counterparty| counterparty.name.clone())
@@ -312,8 +305,8 @@ fn open_questions(
             about,
             institution,
             tls_key: Some(tls_key),
-            payers,
-            payees: beneficiaries,
+            payers: names_of(identities.originators),
+            payees: names_of(identities.beneficiaries),
             amount: format!("{} {}", inquiry.amount, without_punctuation(&inquiry.asset)),
             address: address.clone(),
             network,

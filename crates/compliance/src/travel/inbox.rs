@@ -4,6 +4,7 @@
 use super::{
     Message, Received, StoredMessage, TASKS, Task, TravelRuleService,
     address::is_mailbox,
+    ivms101::{self, Identities, Ivms101Error},
     transfers::{answer_of_people, sent_messages},
     trp::{Inquiry, TrpMessage},
 };
@@ -20,13 +21,25 @@ use strongroom_sanctions_lists::Name;
 const MAX_ID_BYTES: usize = 100;
 
 /// The HTTP answer to a message.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub enum Answer {
     /// An inquiry was taken. The protocol demands its version as the answer. The real one follows later, as a message.
     Version,
     Taken,
     /// It isn't a message of the protocol.
     Malformed,
+    /// An inquiry was rejected, because its originator or beneficiary can't be read completely.
+    Unreadable(Ivms101Error),
+}
+
+/// A stored inquiry of a counterparty VASP.
+pub(super) struct ReceivedInquiry {
+    /// The commitment of its record.
+    pub record: Digest,
+    /// The sender's TLS key.
+    pub tls_key: Digest,
+    pub inquiry: Inquiry,
+    pub identities: Identities,
 }
 
 /// Reads a path such as `/<mailbox>/<transfer or inquiry that the message answers>`.
@@ -51,6 +64,12 @@ impl TravelRuleService {
         else {
             return Ok((Answer::Malformed, None));
         };
+        // Checked before the path, so that the response doesn't reveal whether the mailbox exists.
+        if let TrpMessage::Inquiry(inquiry) = &trp_message
+            && let Err(error) = ivms101::read(&inquiry.identities)
+        {
+            return Ok((Answer::Unreadable(error), None));
+        }
         let is_inquiry = matches!(trp_message, TrpMessage::Inquiry(_));
         let answer = if is_inquiry { Answer::Version } else { Answer::Taken };
         let Some((mailbox, about)) = read_path(path) else { return Ok((answer, None)) };
@@ -94,7 +113,7 @@ impl TravelRuleService {
             return self.forget_inquiries(mailbox, &messages).await;
         };
         let mut is_open = false;
-        for (record, tls_key, inquiry) in inquiries(&messages) {
+        for ReceivedInquiry { record, tls_key, inquiry, identities } in inquiries(&messages) {
             let about = record.to_string();
             if sent_messages(&messages, &about).next().is_some() {
                 continue;
@@ -103,7 +122,7 @@ impl TravelRuleService {
             let approve = match answer_of_people(&messages, &about) {
                 Some((_, approve)) => Some(approve),
                 None if counterparty.is_none() => None,
-                None => self.pays_our_client(client, &inquiry).await?.then_some(true),
+                None => self.pays_our_client(client, identities).await?.then_some(true),
             };
             let Some((approve, counterparty)) = approve.zip(counterparty) else {
                 is_open = true;
@@ -152,9 +171,8 @@ impl TravelRuleService {
     async fn pays_our_client(
         &self,
         client: ClientId,
-        inquiry: &Inquiry,
+        identities: Identities,
     ) -> Result<bool, StepError> {
-        let Ok(identities) = super::ivms101::read(&inquiry.identities) else { return Ok(false) };
         let names_at = self.custody.read(|state| Some(rules(state)?.lists.names_at));
         let Some(names_at) = names_at else { return Ok(false) };
         let names = self.names.clone();
@@ -185,15 +203,22 @@ pub(super) fn about_address(messages: &[StoredMessage]) -> Option<(Network, Addr
     })
 }
 
-/// All inquiries, each once: the record's commitment, the sender's TLS key, and the inquiry.
-pub(super) fn inquiries(messages: &[StoredMessage]) -> Vec<(Digest, Digest, Inquiry)> {
+/// All inquiries, each once.
+pub(super) fn inquiries(messages: &[StoredMessage]) -> Vec<ReceivedInquiry> {
     let mut seen = BTreeSet::new();
     let mut inquiries = Vec::new();
     for (record, _, message) in messages {
         let Message::Received(Received { tls_key, request, body, .. }) = message else { continue };
         let Some(TrpMessage::Inquiry(inquiry)) = TrpMessage::read(body) else { continue };
+        // `take` stores no unreadable inquiry. If one is here anyway, it must never be approved or clear a deposit.
+        let Ok(identities) = ivms101::read(&inquiry.identities) else { continue };
         if seen.insert((*tls_key, request)) {
-            inquiries.push((*record, *tls_key, inquiry));
+            inquiries.push(ReceivedInquiry {
+                record: *record,
+                tls_key: *tls_key,
+                inquiry,
+                identities,
+            });
         }
     }
     inquiries

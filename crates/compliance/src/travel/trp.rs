@@ -45,8 +45,7 @@ impl TrpMessage {
     /// Returns `None` if it isn't one of the protocol's messages.
     pub(crate) fn read(body: &Value) -> Option<Self> {
         let text = |object: &Value, field: &str| Some(object.get(field)?.as_str()?.to_owned());
-        if let Some(identities) =
-            body.get("IVMS101").filter(|identities| ivms101::is_ivms101(identities))
+        if let Some(identities) = ivms101::envelope(body).filter(|_| body.get("callback").is_some())
         {
             return Some(Self::Inquiry(Inquiry {
                 asset: body.get("asset")?.clone(),

@@ -1,6 +1,10 @@
 //! Who pays and who is paid, as institutions tell each other: the interVASP Messaging Standard 101. Reads its forms of
 //! 2020 and 2023, and writes either.
 
+mod reader;
+
+pub(crate) use reader::{envelope, read};
+
 use crate::private::Person;
 use any_ascii::any_ascii;
 use serde_json::{Value, json};
@@ -207,64 +211,6 @@ pub(crate) fn write(
     Ok(message)
 }
 
-/// Reads a message in either form of the standard.
-pub(crate) fn read(message: &Value) -> Result<Identities, Ivms101Error> {
-    let people = |side: &str, fields: [&str; 2]| {
-        let side = message.get(side).unwrap_or(&Value::Null);
-        let people = fields.iter().find_map(|field| side.get(field)?.as_array());
-        let people = people.into_iter().flatten().map(person).collect::<Result<Vec<_>, _>>()?;
-        if people.is_empty() {
-            return broken(format!("the message has no `{}`", fields.join("` or `")));
-        }
-        Ok(people)
-    };
-    Ok(Identities {
-        originators: people("originator", ["originatorPerson", "originatorPersons"])?,
-        beneficiaries: people("beneficiary", ["beneficiaryPerson", "beneficiaryPersons"])?,
-    })
-}
-
-fn text<'a>(object: &'a Value, field: &str) -> Option<&'a str> {
-    object.get(field)?.as_str().filter(|text| !text.trim().is_empty())
-}
-
-fn person(party: &Value) -> Result<Person, Ivms101Error> {
-    let natural = party.get("naturalPerson").filter(|person| !person.is_null());
-    let legal = party.get("legalPerson").filter(|person| !person.is_null());
-    let Some(person) = natural.or(legal) else {
-        return broken("somebody is neither a natural nor a legal person");
-    };
-    let name = person.get("name").unwrap_or(&Value::Null);
-    let fields = ["nameIdentifier", "localNameIdentifier", "phoneticNameIdentifier"];
-    let names = fields.iter().filter_map(|field| name.get(field)?.as_array()).flatten();
-    let names = names.filter_map(|name| {
-        let whole = text(name, "legalPersonName").or_else(|| text(name, "primaryIdentifier"))?;
-        Some(match text(name, "secondaryIdentifier") {
-            Some(others) => format!("{whole}, {others}"),
-            None => whole.to_owned(),
-        })
-    });
-    let names: Vec<_> = names.collect();
-    if names.is_empty() {
-        return broken("somebody has no name");
-    }
-    let born = person.get("dateAndPlaceOfBirth").and_then(|birth| text(birth, "dateOfBirth"));
-    let country = ["countryOfResidence", "countryOfRegistration"];
-    let country = country.iter().find_map(|field| text(person, field));
-    Ok(Person {
-        names,
-        born: born.and_then(|date| date.get(..4)?.parse().ok()),
-        country: country.map(str::to_owned),
-        is_company: natural.is_none(),
-        lives_at: Vec::new(),
-    })
-}
-
-/// Whether a message has the fields of IVMS 101 at all.
-pub(crate) fn is_ivms101(message: &Value) -> bool {
-    message.get("originator").is_some()
-}
-
 /// The time so many working days later. Saturdays and Sundays don't count.
 pub(crate) fn working_days_after(time: Timestamp, days: u8) -> Timestamp {
     const DAY_US: u64 = 86_400_000_000;
@@ -311,7 +257,6 @@ mod tests {
             assert_eq!(read.originators[0].names, ["Muller, Anne", "Anni", "Müller, Änne"]);
             assert_eq!(read.originators[0].country.as_deref(), Some("AT"));
             assert!(read.beneficiaries[0].is_company, "{written}");
-            assert!(is_ivms101(&written));
         }
     }
 

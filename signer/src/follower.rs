@@ -463,7 +463,13 @@ impl Replayed {
 ///
 /// Without the journal, an older copy of the file isn't noticed. So callers must show up to which
 /// entry their answer is valid.
-pub fn read_copy(directory: &Path, pinned: &Pinned) -> Result<Audited, Failure> {
+///
+/// Calls `visit` with each accepted entry, for history that the state doesn't keep.
+pub fn read_copy(
+    directory: &Path,
+    pinned: &Pinned,
+    mut visit: impl FnMut(&Recorded),
+) -> Result<Audited, Failure> {
     let path = directory.join("log.jsonl");
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
@@ -478,6 +484,7 @@ pub fn read_copy(directory: &Path, pinned: &Pinned) -> Result<Audited, Failure> 
         let recorded = read(&entry, &payload, chain.head().leaf)?;
         check_founding(&recorded, pinned)?;
         accept(&mut audited, &recorded, |_, _| ())?;
+        visit(&recorded);
     }
     Ok(audited)
 }

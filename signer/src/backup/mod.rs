@@ -6,8 +6,10 @@
 //! piece reveals nothing about the key, and fewer pieces than the threshold reveal nothing about
 //! the share.
 
+mod overlap;
 mod pieces;
 
+pub use overlap::ShardOverlap;
 pub use pieces::{BackupError, Pieces, Split, check, rebuild, split};
 
 #[cfg(test)]

@@ -2,6 +2,7 @@
 //! Pieces are only shown on the screen, unless `--to-files` is given.
 
 use std::{
+    collections::BTreeSet,
     io::{IsTerminal, Write, stdin, stdout},
     path::PathBuf,
 };
@@ -14,7 +15,7 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{Existing, hd::Words, write_durably};
 use strongroom_signer::{
-    backup::{Pieces, Split, rebuild, split},
+    backup::{Pieces, ShardOverlap, Split, rebuild, split},
     threshold::KeyShare,
 };
 
@@ -34,6 +35,10 @@ pub(crate) struct Arguments {
     /// How many pieces restore the share
     #[arg(long)]
     threshold: u16,
+    /// Make the backup even if some of its officers hold shards of another share of this key. Fewer
+    /// people can then rebuild the whole key, and auditors see an exception
+    #[arg(long)]
+    allow_shared_officers: bool,
     /// Write each piece to a file with mode 0600 in this folder, and don't show it. For ceremonies
     /// that print the files, and for tests
     #[arg(long)]
@@ -59,6 +64,7 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
     let split = split(protocol, &share.signing_share(), officers, arguments.threshold)?;
     check_pieces(&split, &*share, active, arguments.threshold)?;
     let confirmation = confirmation(&opened, arguments, &split.commitment, active.epoch)?;
+    warn_before_backup(&opened, arguments, active, &confirmation)?;
     let signer = confirmation.signer;
     for (number, (piece, officer)) in (1_u16..).zip(split.pieces.iter().zip(&confirmation.officers))
     {
@@ -86,6 +92,67 @@ pub(crate) fn backup(arguments: &Arguments) -> Result<(), Failure> {
         arguments.threshold
     )?;
     Ok(())
+}
+
+/// Tells the operator who could rebuild the key, before any shard leaves this process. A shard can't
+/// be taken back, so a known overlap is an error unless the operator has allowed it.
+fn warn_before_backup(
+    opened: &OpenedSigner,
+    arguments: &Arguments,
+    active: &ActiveKey,
+    planned: &BackedUp,
+) -> Result<(), Failure> {
+    let recorded = opened.backups.get(&arguments.key).map(Vec::as_slice).unwrap_or_default();
+    let mut warnings = Vec::new();
+    if let Some(overlap) = ShardOverlap::find(planned, recorded) {
+        let overlap = describe_overlap(&overlap, active.plan.threshold);
+        if !arguments.allow_shared_officers {
+            let advice = "No shard was created. Choose other officers, or accept the risk with \
+                          --allow-shared-officers";
+            return Err(format!("{overlap} {advice}").into());
+        }
+        warnings.push(overlap);
+    }
+    // Confirmations are carried to the server by hand, and a compromised server can withhold them,
+    // so the absence of an overlap in the log proves little.
+    warnings.push(format!(
+        "the shards of {} shares rebuild the whole key, without any signer or approval. This \
+         signer only knows the backups in its copy of the log. Ask each officer, and stop if one \
+         holds a shard of another signer's share of this key, or operates another signer.",
+        active.plan.threshold
+    ));
+    let epochs = recorded.iter().map(|backup| backup.epoch);
+    for epoch in epochs.filter(|epoch| *epoch != active.epoch).collect::<BTreeSet<_>>() {
+        warnings.push(format!(
+            "the shards of epoch {epoch} never expire. Destroy any that remain once the current \
+             shares are backed up."
+        ));
+    }
+    let mut out = stdout();
+    for warning in warnings {
+        writeln!(out, "warning: {warning}")?;
+    }
+    if arguments.to_files.is_none() {
+        writeln!(out, "Press Enter to continue, or Ctrl-C to stop.")?;
+        out.flush()?;
+        typing::line()?.ok_or("the backup was canceled, and no shard was shown")?;
+    }
+    Ok(())
+}
+
+fn describe_overlap(overlap: &ShardOverlap, key_threshold: u16) -> String {
+    let mut sentences = vec!["some officers would hold shards of several shares.".to_owned()];
+    for (officer, signers) in &overlap.officers {
+        sentences.extend(signers.iter().map(|signer| {
+            format!("Officer {officer} already has a shard of the share of signer {signer}.")
+        }));
+    }
+    sentences.push(if overlap.restorable_shares >= usize::from(key_threshold) {
+        "The officers of this backup could rebuild the WHOLE KEY among themselves.".to_owned()
+    } else {
+        "Fewer people would have to collude to rebuild the whole key.".to_owned()
+    });
+    sentences.join(" ")
 }
 
 /// Checks that the first pieces restore the share, and that the commitment matches its public

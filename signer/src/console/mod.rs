@@ -13,9 +13,13 @@ pub(crate) mod setup;
 mod typing;
 pub(crate) mod visit;
 
-use std::{path::Path, sync::Arc, time::SystemTime};
+use std::{collections::BTreeMap, path::Path, sync::Arc, time::SystemTime};
 
-use strongroom_domain::{KeyId, SignerId, Timestamp, audit::Audited, key::ActiveKey};
+use strongroom_domain::{
+    Event, KeyId, SignerId, Stream, Timestamp,
+    audit::Audited,
+    key::{ActiveKey, BackedUp, KeyEvent},
+};
 use strongroom_keystore::KeyStores;
 use strongroom_secrets::{Existing, Sealer, write_durably};
 use strongroom_signer::{
@@ -32,6 +36,8 @@ pub(crate) struct OpenedSigner {
     pub(crate) stores: KeyStores,
     /// The state of the log's copy on this machine, which may lack the newest entries.
     pub(crate) audited: Audited,
+    /// Every backup in that copy, by key. The state has only the latest one of each signer.
+    backups: BTreeMap<KeyId, Vec<BackedUp>>,
 }
 
 impl OpenedSigner {
@@ -41,8 +47,15 @@ impl OpenedSigner {
         let stores = config.key_stores()?;
         let source = stores.source(&config.sealing)?;
         let (identity, sealer) = Identity::open_under(&config.data, &source)?;
-        let audited = read_copy(&config.data, &identity.pinned(genesis))?;
-        Ok(Self { config, identity, sealer, stores, audited })
+        let mut backups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+        let audited = read_copy(&config.data, &identity.pinned(genesis), |recorded| {
+            for event in &recorded.events {
+                if let (Stream::Key(key), Event::Key(KeyEvent::BackedUp(backup))) = event {
+                    backups.entry(*key).or_default().push(backup.clone());
+                }
+            }
+        })?;
+        Ok(Self { config, identity, sealer, stores, audited, backups })
     }
 
     fn id(&self) -> SignerId {

@@ -93,6 +93,8 @@ impl House {
         let mut arguments = vec!["backup", "--key", key, "--officers", &officers];
         arguments.extend(["--threshold", "2", "--confirmation", word]);
         let mut terminal = self.at_terminal(signer, &arguments);
+        terminal.until("Press Enter to continue");
+        terminal.types("");
         let mut pieces = Vec::new();
         for number in 1..=3 {
             let screen = terminal.until("and compared them.");

@@ -230,6 +230,38 @@ fn an_officer_named_twice_gets_no_piece_of_a_backup() {
     assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
 }
 
+/// Otherwise two officers could rebuild a 2-of-3 key from their shards without anybody knowing.
+#[test]
+fn shards_of_two_shares_need_different_officers() {
+    let root = tempfile::tempdir().unwrap();
+    let mut world = World::found(root.path(), clock());
+    let key = world.custody(Network::LITECOIN_REGTEST).key;
+    world.signers[0].move_to_process();
+    world.signers[1].move_to_process();
+    world.settle(&[0]);
+    let officers = officers(&world);
+    back_up(&mut world, 0, key, &officers[..2]);
+    // This supersedes the first backup in the state, but the first one's shards still work.
+    let maker = world.forge.people.maker;
+    back_up(&mut world, 0, key, &[officers[2], maker]);
+    world.settle(&[1]);
+
+    let folder = root.path().join("shards");
+    std::fs::create_dir(&folder).unwrap();
+    let confirmation = folder.join("confirmation.json");
+    let key = key.to_string();
+    let same = format!("{},{}", officers[0], officers[1]);
+    let mut arguments = vec!["backup", "--key", &key, "--officers", &same, "--threshold", "2"];
+    arguments.extend(["--to-files", folder.to_str().unwrap()]);
+    arguments.extend(["--confirmation", confirmation.to_str().unwrap()]);
+    refused(&desk(&world, 1, &arguments, ""), "WHOLE KEY");
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+
+    arguments.push("--allow-shared-officers");
+    assert!(done(&desk(&world, 1, &arguments, "")).contains("WHOLE KEY"));
+    assert!(confirmation.exists());
+}
+
 #[test]
 fn backup_pieces_pass_a_drill_and_restore_a_share() {
     let root = tempfile::tempdir().unwrap();
@@ -241,6 +273,7 @@ fn backup_pieces_pass_a_drill_and_restore_a_share() {
     world.settle(&HOLDERS);
     let officers = officers(&world);
     let pieces = back_up(&mut world, 0, key, &officers);
+    // Signer 1 hasn't read the first backup yet, so it doesn't notice that the officers are the same.
     let others = back_up(&mut world, 1, key, &officers);
     world.settle(&HOLDERS);
 

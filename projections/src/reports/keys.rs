@@ -101,7 +101,8 @@ pub static KEY_BACKUPS: Report = Report {
         Column::integer("epoch", "The shares that were backed up, as counted by the key."),
         Column::boolean(
             "in_use",
-            "Whether these shares are still in use. A backup of older shares restores nothing.",
+            "Whether these shares are still in use. Signers refuse to restore older shares, but \
+             their shards still rebuild the key.",
         )
         .computed("(SELECT epoch FROM keys WHERE keys.key = key_backups.key) = epoch"),
         Column::integer("threshold", "How many pieces restore the share."),
@@ -114,6 +115,26 @@ pub static KEY_BACKUPS: Report = Report {
         .optional(),
     ],
     fold: fold_backup,
+};
+
+/// Every backup ever recorded. [`KEY_BACKUPS`] has only the latest one of each signer.
+pub static KEY_BACKUP_HISTORY: Report = Report {
+    name: "key_backup_history",
+    row: "recorded_key_backup",
+    description: "Every backup of a key share, including superseded ones. Backup shards never \
+                  expire.",
+    key: &["position"],
+    owner: None,
+    columns: &[
+        Column::id("key", "The key's id."),
+        Column::id("signer", "The signer whose share was backed up."),
+        Column::integer("epoch", "The epoch of the share."),
+        Column::integer("threshold", "How many shards restore the share."),
+        Column::ids("officers", "The officers who received a shard."),
+        Column::time("taken_at", "When the backup was made, by the signer's clock."),
+    ],
+    // Filled by the fold of `KEY_BACKUPS`.
+    fold: |_, _| Ok(()),
 };
 
 fn fold(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldError> {
@@ -201,11 +222,13 @@ fn fold_backup(rows: &Rows<'_>, happened: &LoggedEvent<'_>) -> Result<(), FoldEr
         (Stream::Key(id), Event::Key(E::BackedUp(backup))) => {
             // The report only has the newest backup of each signer's share.
             rows.take(&[&id, &backup.signer])?;
-            rows.insert(json!({
+            let row = json!({
                 "key": id, "signer": backup.signer, "epoch": backup.epoch,
                 "threshold": backup.threshold, "officers": backup.officers,
                 "taken_at": backup.taken_at,
-            }))
+            });
+            rows.of_report(&KEY_BACKUP_HISTORY).insert(row.clone())?;
+            rows.insert(row)
         }
         (Stream::Key(id), Event::Key(E::RecoveryDrilled(drill))) => {
             rows.update(&[&id, &drill.signer], json!({ "drilled_at": drill.taken_at }))

@@ -39,7 +39,7 @@ pub use differences::DIFFERENCES;
 pub use entries::ENTRIES;
 pub use erasures::ERASURES;
 pub use freezes::FREEZES;
-pub use keys::{KEY_BACKUPS, KEY_STEPS, KEYS};
+pub use keys::{KEY_BACKUP_HISTORY, KEY_BACKUPS, KEY_STEPS, KEYS};
 pub use lists::LISTS;
 pub use name_requests::NAME_REQUESTS;
 pub use policies::POLICIES;
@@ -56,7 +56,7 @@ use crate::Report;
 
 /// Add 1 whenever a report is new, or its stored columns or its fold change, so that servers create
 /// their read model again. `tests/projections/golden.rs` fails if this was forgotten.
-pub const FORMAT: i32 = 23;
+pub const FORMAT: i32 = 24;
 
 /// Every report. The server, `strongroom-replay rebuild` and `compare` use this list.
 pub static REPORTS: &[&Report] = &[
@@ -86,6 +86,7 @@ pub static REPORTS: &[&Report] = &[
     &KEYS,
     &KEY_STEPS,
     &KEY_BACKUPS,
+    &KEY_BACKUP_HISTORY,
     &SIGNERS,
     &VISITS,
     &FREEZES,

@@ -2,14 +2,20 @@
 
 use crate::{
     questions::{open_epoch, request},
-    world::{LTC, OFFICER, World, read, transfer},
+    world::{LTC, OFFICER, World, read, signer, transfer},
 };
 use serde_json::Value;
 use std::{fs, path::Path};
-use strongroom_domain::{Command, Digest, Position, reserves::Aborted, signer::Running};
+use strongroom_domain::{
+    Bytes, Command, Digest, Event, Head, PersonId, Position, Recorded, Stream,
+    key::{BackedUp, EpochAdvanced, KeyEvent, Retired},
+    reserves::Aborted,
+    signer::Running,
+};
 use strongroom_projections::evidence::{
     Clause, Control, Evidence, EvidenceReport, Period, parse_moment, read_controls,
 };
+use uuid::Uuid;
 
 const CONTROLS: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit/controls");
 const SAMPLE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/audit/sample-report.html");
@@ -184,4 +190,43 @@ async fn a_key_passes_if_its_hsm_has_a_listed_certificate() {
     assert_eq!(exceptions_with("(NULL, NULL)").len(), 2);
     assert_eq!(exceptions_with("('Maker Model 7.7', '1234')").len(), 2);
     assert_eq!(exceptions_with("('Maker Model 7.8', '1234')"), [LTC.key().to_string()]);
+}
+
+#[tokio::test]
+async fn backup_shards_count_until_their_key_is_retired() {
+    let (world, ..) = request().await;
+    let mut evidence = evidence(&world, "2026-11-22", "2026-11-23").await;
+    let mut head = world.state.head;
+    // Appends an event of the 2-of-3 key, and returns how many exceptions the two controls then have.
+    let mut exceptions_after = |event: KeyEvent| {
+        head = Head { position: head.position.next().unwrap(), ..head };
+        let events = vec![(Stream::Key(LTC.key()), Event::Key(event))];
+        // The tables of keys read only events, so any command will do.
+        let command = world.reach(signer(1));
+        evidence.push(&Recorded { head, time: world.now(), command, events }, "test").unwrap();
+        ["backup-shards-are-separated", "old-backup-shards-are-accounted-for"].map(|id| {
+            let control = controls().into_iter().filter(|control| control.id == id).collect();
+            evidence.report(control, None, None).unwrap().controls[0].exceptions_found.len()
+        })
+    };
+    let backup = |holder: u8, epoch: u32, officers: [u128; 2]| {
+        KeyEvent::from(BackedUp {
+            signer: signer(holder),
+            epoch,
+            taken_at: world.now(),
+            threshold: 2,
+            officers: officers.map(|id| PersonId(Uuid::from_u128(id))).to_vec(),
+            commitment: Vec::new(),
+            signature: Bytes::default(),
+        })
+    };
+    assert_eq!(exceptions_after(backup(1, 1, [1, 2])), [0, 0]);
+    assert_eq!(exceptions_after(backup(1, 1, [2, 3])), [0, 0], "the same share again");
+    assert_eq!(exceptions_after(backup(2, 1, [4, 5])), [0, 0]);
+    assert_eq!(exceptions_after(backup(3, 1, [1, 6])), [1, 0], "a superseded backup counts");
+    let holders = (1..=3).map(|holder| (holder.into(), signer(holder))).collect();
+    let refreshed = EpochAdvanced { epoch: 2, holders, public_package: Bytes::default() };
+    assert_eq!(exceptions_after(refreshed.into()), [1, 1], "a refresh revokes no shard");
+    assert_eq!(exceptions_after(backup(1, 2, [4, 5])), [1, 1], "epochs don't combine");
+    assert_eq!(exceptions_after(Retired {}.into()), [0, 0]);
 }

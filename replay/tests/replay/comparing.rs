@@ -119,11 +119,12 @@ async fn other_files_are_unreadable_as_read_models() {
 }
 
 /// Reports that stay empty with this log, so nothing can be deleted from them.
-const NEVER_FILLED: [&str; 14] = [
+const NEVER_FILLED: [&str; 15] = [
     "name_requests",
     "refusals",
     "partial_signatures",
     "key_backups",
+    "key_backup_history",
     "visits",
     "freezes",
     "prices",

@@ -342,8 +342,8 @@ fn places_of(active: &ActiveKey) -> Result<Places, Failure> {
     })
 }
 
-/// The change of the signers that hold a key. If nobody leaves and nobody joins, all get new shares, and older
-/// shares become useless.
+/// The change of the signers that hold a key. If nobody leaves and nobody joins, all get new shares. Older
+/// shares can't be combined with the new ones, but enough of them, or of their backup shards, still rebuild the key.
 #[derive(Clone, Debug, Default, Deserialize, ToSchema)]
 #[serde(deny_unknown_fields)]
 struct RequestChange {

@@ -29,7 +29,7 @@ pub enum KeyCommand {
         /// The key's directory.
         key: PathBuf,
     },
-    /// Propose new shares for all holders of a custody key. The old shares become useless.
+    /// Propose new shares for all holders of a custody key. Old shares can't be combined with the new ones.
     Refresh {
         /// The key's id.
         key: KeyId,

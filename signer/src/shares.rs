@@ -65,7 +65,7 @@ impl ShareName {
     ///
     /// It never signs, because a signer that lost its files may have forgotten which payments it promised
     /// not to sign. It only lets the signer join a change that gives all holders new shares. This also
-    /// makes the old share useless, if somebody else has a copy.
+    /// keeps a copy of the old share from combining with current ones.
     pub fn store_restored(
         &self,
         sealer: &Sealer,

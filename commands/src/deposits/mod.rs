@@ -293,7 +293,7 @@ impl Reader<'_> {
             let mut parent = None;
             if let Some(height) = from.checked_sub(1).filter(|height| *height >= birth) {
                 let missing = || StepError::Unavailable(format!("the node lacks block {height}"));
-                let hash = self.node.block_hash(height).await?.ok_or_else(missing)?;
+                let hash = self.node.resolve_block_hash(height).await?.ok_or_else(missing)?;
                 parent = Some(BlockRef { height, hash });
             }
             // A running comparison could record the deposits that the rescan finds as a surplus, too.

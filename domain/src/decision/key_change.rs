@@ -1,5 +1,5 @@
 //! Changes of a key's shares, for example because a signer is replaced. All holders get new shares
-//! of the same key, so its addresses stay, and the share of a dropped holder becomes useless. The
+//! of the same key, so its addresses stay, and the share of a dropped holder no longer combines with theirs. The
 //! old shares stay in use until every new holder has confirmed its own.
 
 use super::{

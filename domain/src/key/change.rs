@@ -2,7 +2,7 @@
 //! and the threshold never change.
 //!
 //! All future holders get new shares, which can't sign together with old ones. So the old share of a
-//! dropped holder becomes useless. Until every new holder has confirmed its share, the old shares sign.
+//! dropped holder doesn't combine with the new ones. Until every new holder has confirmed its share, the old shares sign.
 //! Each try has its own epoch number, so that nothing of a failed try is mistaken for the next one.
 
 use super::{

@@ -2,7 +2,7 @@
 //!
 //! The standard defines a data model but no JSON encoding, so networks spell the keys differently:
 //! `originatorPersons` (TRP), `originator_persons` and `name_identifiers` (TRISA, Sygna), `Originator` (CODE, GTR).
-//! Keys therefore match regardless of case, underscores and a plural `s`.
+//! Keys therefore match regardless of case, underscores, hyphens and a plural `s`.
 //!
 //! A name that is skipped is never screened, so anything inside a name that isn't understood is an error. Errors
 //! give the field's path, and never its value.
@@ -25,7 +25,7 @@ const MAX_QUOTED_CHARS: usize = 40;
 
 /// Whether `key` is a spelling of one of `names`.
 fn is_spelling(key: &str, names: &[&str]) -> bool {
-    let key = key.replace('_', "");
+    let key = key.replace(['_', '-'], "");
     let singular = key.strip_suffix(['s', 'S']).unwrap_or(&key);
     names.iter().any(|name| singular.eq_ignore_ascii_case(name))
 }
@@ -83,7 +83,7 @@ impl<'a> JsonField<'a> {
     /// Fails if the object has a field that isn't one of these.
     fn deny_unknown(&self, known: &[&str]) -> Result<(), Ivms101Error> {
         match self.entries()?.find(|(key, _)| !is_spelling(key, known)) {
-            Some((key, value)) => Err(self.child(key, value).error("is not a field of a name")),
+            Some((key, value)) => Err(self.child(key, value).error("is not a known field")),
             None => Ok(()),
         }
     }
@@ -106,10 +106,12 @@ impl<'a> JsonField<'a> {
     }
 }
 
-/// Returns the IVMS 101 payload of a TRP message, if it has one.
+/// Returns the IVMS 101 payload of a TRP message, if it has exactly one. A second one would go unscreened.
 pub(crate) fn envelope(body: &Value) -> Option<&Value> {
-    let mut fields = body.as_object()?.iter();
-    fields.find_map(|(key, value)| key.eq_ignore_ascii_case("IVMS101").then_some(value))
+    let mut payloads =
+        body.as_object()?.iter().filter(|(key, _)| key.eq_ignore_ascii_case("IVMS101"));
+    let (_, payload) = payloads.next()?;
+    payloads.next().is_none().then_some(payload)
 }
 
 /// Parses a payload of either edition. Each side has at least one person, and each person at least one name.
@@ -129,6 +131,7 @@ fn people(list: JsonField<'_>) -> Result<Vec<Person>, Ivms101Error> {
         if natural.is_none() && legal.is_none() {
             return Err(party.error("has no `naturalPerson` or `legalPerson`"));
         }
+        party.deny_unknown(&["naturalPerson", "legalPerson"])?;
         // The standard allows only one of them. If there are both, both are screened.
         for (field, is_company) in [(natural, false), (legal, true)] {
             people.extend(field.map(|field| person(&field, is_company)).transpose()?);
@@ -242,6 +245,15 @@ mod tests {
         let people = originators(&party).unwrap();
         let people = people.iter().map(|person| (person.names[0].as_str(), person.is_company));
         assert_eq!(people.collect::<Vec<_>>(), [("Post", false), ("Acme", true)]);
+    }
+
+    #[test]
+    fn a_second_person_or_payload_is_never_ignored() {
+        let person = json!({ "name": { "nameIdentifier": [{ "primaryIdentifier": "Post" }] } });
+        let beside = |key: &str| originators(&json!({ "naturalPerson": person, key: person }));
+        assert_eq!(beside("legal-person").unwrap().len(), 2);
+        assert!(beside("company").is_err());
+        assert_eq!(envelope(&json!({ "IVMS101": {}, "ivms101": {} })), None);
     }
 
     /// Each of these also has a readable name, which used to be the only one that was screened.

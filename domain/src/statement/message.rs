@@ -58,10 +58,6 @@ impl Message {
     }
 
     /// Appends a line.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "callers pass both temporaries and references"
-    )]
     pub(crate) fn line(mut self, line: impl MessageValue) -> Self {
         self.0.push(line.phrase());
         self
@@ -73,10 +69,6 @@ impl Message {
     }
 
     /// Appends a line with a name, and a value that starts in column 14.
-    #[expect(
-        clippy::needless_pass_by_value,
-        reason = "callers pass both temporaries and references"
-    )]
     pub(crate) fn field(self, name: impl MessageValue, value: impl MessageValue) -> Self {
         self.line(Phrase(format!("{:<13} {}", name.phrase().0, value.phrase())))
     }

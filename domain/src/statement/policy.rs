@@ -52,7 +52,7 @@ pub struct PolicyDifference {
 pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Message {
     let after = Facts::new(accounts, next);
     let changes = Facts::new(accounts, old).changes_to(&after);
-    let changed = changes.iter().filter(|change| change.after.is_some()).count();
+    let touched = changes.iter().filter(|change| change.after.is_some()).count();
     let mut message = Message::default()
         .field("PUT IN FORCE", phrase!("policy version {}", next.version))
         .line(phrase!("Against version {}:", old.version));
@@ -68,7 +68,7 @@ pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Messag
     message
         .line(phrase!(
             "  {} rules and facts stay as they are",
-            after.0.len().saturating_sub(changed)
+            after.0.len().saturating_sub(touched)
         ))
         .field("Policy hash:", phrase!("SHA-256 {}", hash(next)))
 }

@@ -41,7 +41,7 @@ pub struct ListedProposal<'a> {
 pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: PersonId) -> String {
     let descriptions: Vec<_> = list.iter().map(|listed| describe(state, listed.opened)).collect();
     let shared = shared_lines(&descriptions);
-    let last = list.iter().max_by_key(|listed| listed.opened.expires_at);
+    let latest = list.iter().max_by_key(|listed| listed.opened.expires_at);
     let mut message =
         Message::titled("Strongroom approval statement for several proposals, version 1")
             .line(phrase!("I, approver {}{},", approver, program_note(state, approver)))
@@ -55,9 +55,9 @@ pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: P
             .lines(&shared)
             .fields(
                 "Valid until:",
-                last.map(|last| phrase!("{} at the latest", last.opened.expires_at)),
+                latest.map(|one| phrase!("{} at the latest", one.opened.expires_at)),
             )
-            .fields("Log:", last.map(|last| last.context.log));
+            .fields("Log:", latest.map(|one| one.context.log));
     let is_own = |line: &&Phrase| {
         !LEFT_OUT.iter().any(|name| line.starts_with(name)) && !shared.contains(line)
     };

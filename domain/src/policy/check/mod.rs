@@ -125,8 +125,7 @@ impl Policy {
         Ok(())
     }
 
-    /// Checks everything except the rules.
-    fn check_settings(&self) -> Result<(), Refusal> {
+    fn check_allowlist(&self) -> Result<(), Refusal> {
         let mut places = BTreeSet::new();
         let mut labels = BTreeSet::new();
         for destination in &self.destinations {
@@ -145,6 +144,12 @@ impl Policy {
                 return invalid(format!("two destinations on {network} are called {label}"));
             }
         }
+        Ok(())
+    }
+
+    /// Checks everything except the rules.
+    fn check_settings(&self) -> Result<(), Refusal> {
+        self.check_allowlist()?;
         if self.confirmations.values().any(|blocks| *blocks == 0) {
             return invalid("a network's confirmations must be at least 1");
         }

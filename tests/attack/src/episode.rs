@@ -304,6 +304,8 @@ impl Heist {
     pub(crate) fn cash_out(&mut self) -> Option<()> {
         self.hostility = 0;
         self.is_greedy = true;
+        // The judge checks solvency here, before a withdrawal locks the false balance.
+        self.witness();
         self.unfreeze();
         (0..2).try_for_each(|_| {
             let transfer = self.request_allowed()?;

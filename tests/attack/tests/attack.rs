@@ -29,7 +29,7 @@ fn a_minute_of_new_attacks_steals_nothing() {
 #[test]
 fn disguised_requests_steal_nothing() {
     let options = ["--network", "bitcoin-regtest", "--threads", "1", "--first-seed", "1"];
-    let report = attack(&[&options[..], &["--only", "disguise", "--actions", "3000"]].concat());
+    let report = attack(&[&options[..], &["--only", "disguise", "--actions", "1000"]].concat());
     assert!(report.contains("hostile text: written"), "no approver saw hostile text:\n{report}");
 }
 

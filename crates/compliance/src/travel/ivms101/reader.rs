@@ -11,6 +11,9 @@ use super::{Identities, Ivms101Error};
 use crate::private::Person;
 use serde_json::Value;
 
+/// The fields of a party. Any other could hold a second person, who would not be screened.
+const PARTY_FIELDS: [&str; 5] =
+    ["naturalPerson", "legalPerson", "accountNumber", "customerIdentification", "customerNumber"];
 /// The lists of names that a person can have.
 const NAME_LISTS: [&str; 3] = ["nameIdentifier", "localNameIdentifier", "phoneticNameIdentifier"];
 /// The keys of a family name or a company's name. TRISA also accepts those that aren't in the standard.
@@ -81,8 +84,8 @@ impl<'a> JsonField<'a> {
     }
 
     /// Fails if the object has a field that isn't one of these.
-    fn deny_unknown(&self, known: &[&str]) -> Result<(), Ivms101Error> {
-        match self.entries()?.find(|(key, _)| !is_spelling(key, known)) {
+    fn deny_unknown(&self, allowed: &[&str]) -> Result<(), Ivms101Error> {
+        match self.entries()?.find(|(key, _)| !is_spelling(key, allowed)) {
             Some((key, value)) => Err(self.child(key, value).error("is not a known field")),
             None => Ok(()),
         }
@@ -131,7 +134,7 @@ fn people(list: JsonField<'_>) -> Result<Vec<Person>, Ivms101Error> {
         if natural.is_none() && legal.is_none() {
             return Err(party.error("has no `naturalPerson` or `legalPerson`"));
         }
-        party.deny_unknown(&["naturalPerson", "legalPerson"])?;
+        party.deny_unknown(&PARTY_FIELDS)?;
         // The standard allows only one of them. If there are both, both are screened.
         for (field, is_company) in [(natural, false), (legal, true)] {
             people.extend(field.map(|field| person(&field, is_company)).transpose()?);

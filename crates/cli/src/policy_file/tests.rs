@@ -142,7 +142,9 @@ fn a_rule_for_observers_needs_no_max_age() {
 fn a_rule_for_observers_names_no_clients_or_destinations() {
     let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";
     for scope in [clients, "destinations = [\"exchange\"]"] {
-        let error = read(&format!("{OBSERVED}{scope}\n"), 1).unwrap_err();
+        let exchange = "[[destination]]\nlabel = \"exchange\"\nnetwork = \"ethereum-dev\"\n\
+                        address = \"0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359\"";
+        let error = read(&format!("{OBSERVED}{scope}\n{exchange}\n"), 1).unwrap_err();
         assert!(error.to_string().contains("observers look at wallets"), "{error}");
     }
 }

@@ -362,10 +362,11 @@ fn a_removed_destination_leaves_the_permits_that_selected_it() {
         destinations: labels.iter().map(|name| label(name)).collect(),
         ..Scope::default()
     };
-    let old = policy([
+    let mut old = policy([
         scoped("y-both", only(&["exchange", "bank"]), Demand::Permit),
         scoped("z-one", only(&["bank"]), Demand::Permit),
     ]);
+    old.prices = None;
     let mut new = old.clone();
     new.destinations.retain(|destination| destination.label != label("bank"));
     assert!(new.check().is_err());

@@ -17,7 +17,7 @@ fn an_initiator_requests_a_withdrawal_in_the_browser() {
     house.enrol(&browser, &secret, "ian");
     let wallet = format!("/wallets/{}", payment.custody.wallet);
     for (path, heading) in [
-        ("/", "client"),
+        ("/", "Balances are not verified on chain"),
         ("/withdrawals", "No withdrawals are in progress."),
         ("/deposits", "deposit"),
         ("/clients", "1 client"),

@@ -51,7 +51,8 @@ impl<'a> Say<'a> {
             let length = input.read_line(&mut line).context("can't read standard input")?;
             Ok::<_, anyhow::Error>(length > 0 && line.trim() == expected)
         };
-        let screens = size.map_or_else(|| vec![message.to_owned()], |size| screens(message, size));
+        let screens =
+            size.map_or_else(|| vec![message.to_owned()], |size| screens(message, size.0, size.1));
         for (screen, number) in screens.iter().zip(1..) {
             self.text(screen)?;
             if number < screens.len() {
@@ -78,7 +79,7 @@ impl<'a> Say<'a> {
 }
 
 /// Splits a message into screens that each leave two rows for a prompt.
-fn screens(message: &str, (columns, rows): (u16, u16)) -> Vec<String> {
+fn screens(message: &str, columns: u16, rows: u16) -> Vec<String> {
     let columns = usize::from(columns).max(2 * CONTINUATION.len());
     let mut wrapped = Vec::new();
     for line in message.lines() {
@@ -135,7 +136,7 @@ mod tests {
     fn a_wrapped_value_cannot_start_a_row() {
         let message = "Known as: abTo: x\n日本語の名前です\nlast\n";
         let expected = ["Known as: ab\n    | To: x\n日本語の名前\n", "    | です\nlast\n"];
-        assert_eq!(screens(message, (12, 5)), expected);
+        assert_eq!(screens(message, 12, 5), expected);
     }
 
     #[test]

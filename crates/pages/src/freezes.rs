@@ -107,9 +107,9 @@ pub(super) fn open_proposal<'a>(
     kind: &str,
     question: &Value,
 ) -> Option<&'a Row> {
-    let covers = |asked: &Value| match (freeze_ids(asked), freeze_ids(question)) {
+    let covers = |proposed: &Value| match (freeze_ids(proposed), freeze_ids(question)) {
         (Some(lifted), Some(wanted)) => wanted.iter().all(|id| lifted.contains(id)),
-        (_, _) => asked == question,
+        (_, _) => proposed == question,
     };
     context.proposals.iter().find(|row| row.get("subject").get(kind).is_some_and(covers))
 }

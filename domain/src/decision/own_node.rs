@@ -120,7 +120,7 @@ pub(super) fn check_reversal(state: &State, seen: &DepositSeen) -> Result<(), Re
         return Ok(());
     }
     Rule::OwnNode.refuse(format!(
-        "account {account} has spent this Lightning deposit, so it can't be reverted: fund the account first"
+        "account {account} has spent this deposit, so it can't be reverted: fund the account first"
     ))
 }
 

@@ -28,7 +28,7 @@ struct Fact {
 
 /// All parts of a policy, by name. Names contain only validated values, so no two parts share one.
 #[derive(Default)]
-struct Facts(BTreeMap<Phrase, Fact>);
+struct PolicyParts(BTreeMap<Phrase, Fact>);
 
 /// A part in which two policies differ.
 struct Change {
@@ -50,8 +50,8 @@ pub struct PolicyDifference {
 
 /// Lists what another policy would change. Everything else stays as it is.
 pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Message {
-    let after = Facts::new(accounts, next);
-    let changes = Facts::new(accounts, old).changes_to(&after);
+    let after = PolicyParts::new(accounts, next);
+    let changes = PolicyParts::new(accounts, old).changes_to(&after);
     let touched = changes.iter().filter(|change| change.after.is_some()).count();
     let mut message = Message::default()
         .field("PUT IN FORCE", phrase!("policy version {}", next.version))
@@ -75,7 +75,7 @@ pub(crate) fn change(accounts: &Accounts, old: &Policy, next: &Policy) -> Messag
 
 /// Lists a whole policy, one fact in each line. There are no accounts yet when a log is founded.
 pub(crate) fn whole(policy: &Policy) -> Message {
-    let facts = Facts::new(&Accounts::new(), policy).0.into_iter();
+    let facts = PolicyParts::new(&Accounts::new(), policy).0.into_iter();
     Message::default()
         .line(phrase!("  version {}", policy.version))
         .lines(facts.map(|(name, fact)| phrase!("  {}: {}", name, fact.sentence)))
@@ -89,13 +89,13 @@ pub(super) fn hash(policy: &Policy) -> Digest {
 
 /// Returns the sentences that approvers read about a policy, each under its name. They name no account's client.
 pub fn policy_facts(policy: &Policy) -> BTreeMap<String, String> {
-    let facts = Facts::new(&Accounts::new(), policy).0.into_iter();
+    let facts = PolicyParts::new(&Accounts::new(), policy).0.into_iter();
     facts.map(|(name, fact)| (name.to_string(), fact.sentence.to_string())).collect()
 }
 
 /// Returns every part in which two policies differ, except for the version and the order of rules and destinations.
 pub fn policy_differences(old: &Policy, new: &Policy) -> Vec<PolicyDifference> {
-    let [old, new] = [old, new].map(|policy| Facts::new(&Accounts::new(), policy));
+    let [old, new] = [old, new].map(|policy| PolicyParts::new(&Accounts::new(), policy));
     let difference = |Change { name, before, after }| PolicyDifference {
         name: name.to_string(),
         before: before.as_ref().map(Phrase::to_string),
@@ -104,7 +104,7 @@ pub fn policy_differences(old: &Policy, new: &Policy) -> Vec<PolicyDifference> {
     old.changes_to(&new).into_iter().map(difference).collect()
 }
 
-impl Facts {
+impl PolicyParts {
     /// Destructures the whole policy, so that a new field doesn't compile until approvers can see it.
     fn new(accounts: &Accounts, policy: &Policy) -> Self {
         let Policy {

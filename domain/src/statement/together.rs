@@ -55,9 +55,9 @@ pub fn approval_together(state: &State, list: &[ListedProposal<'_>], approver: P
             .lines(&shared)
             .fields(
                 "Valid until:",
-                latest.map(|one| phrase!("{} at the latest", one.opened.expires_at)),
+                latest.map(|listed| phrase!("{} at the latest", listed.opened.expires_at)),
             )
-            .fields("Log:", latest.map(|one| one.context.log));
+            .fields("Log:", latest.map(|listed| listed.context.log));
     let is_own = |line: &&Phrase| {
         !LEFT_OUT.iter().any(|name| line.starts_with(name)) && !shared.contains(line)
     };

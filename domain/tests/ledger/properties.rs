@@ -321,7 +321,8 @@ fn check_signers_view(book: &Book) {
 /// for transfers under way.
 pub(crate) fn check_money(book: &Book) {
     let signed = |amount: Amount| i128::try_from(amount.units()).unwrap();
-    let is_under_way = |id| book.state.transfers.get(id).is_some_and(|found| !found.is_over());
+    let is_under_way =
+        |id| book.state.transfers.get(id).is_some_and(|transfer| !transfer.is_over());
     let mut utxos = BTreeMap::new();
     for (_, event) in book.history.iter().flat_map(|recorded| &recorded.events) {
         if let Event::Wallet(WalletEvent::UtxoAdded(added)) = event {

@@ -123,10 +123,8 @@ impl Judge {
             self.chain.read(bytes, sender).ok_or(("strange-transaction", hex::encode(bytes)))?;
         let mut leaving = spending.outputs.clone();
         leaving.retain(|output| spending.has_effect(output) && !self.is_kept(&output.0, wallet));
-        let is_lifted = |name| {
-            self.approved()
-                .any(|(matter, _)| matches!(matter, Matter::Unfreeze(ids) if ids.contains(name)))
-        };
+        let lifts = |matter: &_, id| matches!(matter, Matter::Unfreeze(ids) if ids.contains(id));
+        let is_lifted = |id| self.approved().any(|(matter, _)| lifts(matter, id));
         for (name, frozen, since) in &self.freezes {
             let is_covered = match frozen {
                 FrozenScope::Wallet(number) => *number == wallet,

@@ -23,14 +23,14 @@ impl Row {
 
 /// A terminal with scrollback. It implements the control characters and ECMA-48 sequences that move, erase or hide text.
 #[derive(Default)]
-struct Terminal {
+struct SimulatedTerminal {
     rows: Vec<Row>,
     row: usize,
     column: usize,
     is_concealed: bool,
 }
 
-impl Terminal {
+impl SimulatedTerminal {
     fn display(message: &str) -> Vec<Row> {
         let mut terminal = Self::default();
         let mut characters = message.chars();
@@ -111,7 +111,7 @@ impl Page {
     /// Reads the last screen, and scrolls up only if the title isn't on it. Returns `None` if the message is visibly
     /// forged, because there is text above its title.
     pub(crate) fn read(message: &str) -> Option<Self> {
-        let rows = Terminal::display(message);
+        let rows = SimulatedTerminal::display(message);
         let title =
             rows.iter().rposition(|row| !row.is_wrapped && row.text().starts_with(TITLE))?;
         let top = title.min(rows.len().saturating_sub(ROWS));

@@ -220,7 +220,7 @@ impl Question for Booking {
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {
         let with_asset = |amount, asset| phrase!("{} of {}", quantity(state, amount, asset), asset);
-        let leg = |title: &'static str, (&account, &amount): (&AccountId, &Amount)| {
+        let leg = |title: &'static str, account: AccountId, amount: Amount| {
             let claim = state.claim(account).ok();
             let client = claim.map(|claim| names.id(Labelled::Client(claim.client)));
             Message::default()
@@ -234,7 +234,7 @@ impl Question for Booking {
             .field("BOOK", phrase!("{}, without a transaction on any chain", sides))
             .and(order_lines(&self.reference, self.ordered))
             .fields("In all:", totals)
-            .and(self.from.iter().map(|debit| leg("From:", debit)).collect())
-            .and(self.to.iter().map(|credit| leg("To:", credit)).collect())
+            .and(self.from.iter().map(|(id, sum)| leg("From:", *id, *sum)).collect())
+            .and(self.to.iter().map(|(id, sum)| leg("To:", *id, *sum)).collect())
     }
 }

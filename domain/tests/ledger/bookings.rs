@@ -407,7 +407,7 @@ pub(crate) fn limit(book: &mut Book, per: LimitPer, units: u128) {
 }
 
 #[test]
-fn a_velocity_limit_covers_book_transfers_until_its_window_has_passed() {
+fn a_velocity_limit_covers_book_transfers_within_its_window() {
     let mut book = exchange();
     limit(&mut book, LimitPer::Client, 1_000);
     carry_out(&mut book, &sale("a", 600));
@@ -438,7 +438,7 @@ fn book_transfers_that_are_open_together_cannot_exceed_a_limit() {
 }
 
 #[test]
-fn a_limit_on_book_transfers_applies_to_the_clients_in_its_scope() {
+fn a_book_transfer_limit_applies_to_the_clients_in_its_scope() {
     let mut book = exchange();
     let max = VelocityLimit::Amount { asset: LTC, units: Amount::new(10) };
     limit_by(

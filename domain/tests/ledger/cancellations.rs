@@ -202,7 +202,7 @@ fn what_an_attested_cancellation_gave_back_is_unrestricted() {
 }
 
 #[test]
-fn observers_that_are_added_later_do_not_vouch_for_a_cancellation() {
+fn observers_added_later_do_not_vouch_for_a_cancellation() {
     let mut book = with_observers(cancelled_payment_of(1_000));
     bookings::allow(&mut book, "board");
     bookings::refused(&mut book, &bookings::sale("trades", 1_798_201), Rule::Cancellation);

@@ -136,7 +136,7 @@ fn only_what_is_above_a_ceiling_goes_to_the_colder_wallet() {
 
 /// A false cancellation would leave a surplus in the cold wallet.
 #[test]
-fn the_observers_of_the_receiving_wallet_must_see_a_cancellation() {
+fn the_receiving_wallets_observers_must_see_a_cancellation() {
     let cold_only = Scope { wallets: [WALLET].into(), ..Scope::default() };
     let mut book = with_observers_in(book_with_ceiling([1_000_000, 600_000, 0]), cold_only);
     let excess = excess(&book, 1, 1_000_000, 2);

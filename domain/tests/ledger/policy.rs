@@ -137,7 +137,7 @@ fn a_transfers_proposal_is_not_enacted_as_a_policy() {
 
 /// The label once imitated the words of the scope that it replaced, so the change didn't show.
 #[test]
-fn a_rule_cannot_select_a_destination_label_that_matches_nothing() {
+fn a_rule_cannot_select_a_label_that_matches_nothing() {
     let mut book = Book::funded();
     let disguised = propose(&book, PROPOSAL, |policy| {
         let words =

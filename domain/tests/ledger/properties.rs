@@ -412,7 +412,7 @@ proptest! {
     }
 
     #[test]
-    fn no_order_of_reports_invents_more_than_a_lightning_node_may_hold(
+    fn no_reports_invent_more_than_a_lightning_node_may_hold(
         steps in prop::collection::vec(lightning::step(), 1..40),
     ) {
         lightning::run(steps);

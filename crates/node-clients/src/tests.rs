@@ -13,10 +13,10 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::{Block, Credentials, Endpoint, Items, NodeError, ScanScope, connect};
 
 /// What is answered to requests that contain a text, as JSON. An object with `code` is an error of JSON-RPC.
-type Answers = Vec<(&'static str, Value)>;
+pub(crate) type Answers = Vec<(&'static str, Value)>;
 
 /// Serves the first answer that fits a request, or HTTP 404.
-async fn serve(answers: Answers) -> Endpoint {
+pub(crate) async fn serve(answers: Answers) -> Endpoint {
     let listener = TcpListener::bind(("127.0.0.1", 0)).await.unwrap();
     let url = format!("http://{}", listener.local_addr().unwrap());
     tokio::spawn(async move {

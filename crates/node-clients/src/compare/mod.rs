@@ -115,8 +115,9 @@ impl WalletScan {
         let mut balances = Vec::new();
         for (id, mut funds) in recorded {
             let held = by_wallet.get(&id).map(Vec::as_slice).unwrap_or_default();
-            funds
-                .mark_spent(held, |outpoint| log.read_state(|state| is_spent(state, id, outpoint)));
+            for outpoint in spent_by_us(log, node.as_ref(), id, &funds, held, block.height).await? {
+                funds.mark_spent(&outpoint);
+            }
             balances.extend(funds.compare(id, held, required, &block, |outpoint| {
                 log.read_state(|state| is_recorded(state, id, outpoint))
             }));
@@ -129,6 +130,45 @@ impl WalletScan {
         }
         Ok(ScanResult { block, balances, on_chain: totals(&by_wallet), unreadable, unbooked })
     }
+}
+
+/// Returns the UTXOs that the node didn't find because one of our transactions has spent them. A busy wallet would
+/// otherwise have a shortfall in every comparison.
+///
+/// It isn't enough that we have signed a transaction with the UTXO, because an attacker may have spent it first. So
+/// the node must have one of the transfer's attempts, in its mempool or in a block.
+async fn spent_by_us(
+    log: &impl ReadState,
+    node: &dyn ChainNode,
+    wallet: WalletId,
+    funds: &RecordedFunds,
+    held: &[Held],
+    height: u64,
+) -> Result<Vec<OutPoint>, NodeError> {
+    let mut spent = Vec::new();
+    let mut inputs_by_txids = BTreeMap::<_, Vec<_>>::new();
+    for outpoint in funds.missing(held) {
+        match log.read_state(|state| utxo_use(state, wallet, outpoint)) {
+            UtxoUse::Free => {}
+            UtxoUse::Reserved { txids } => {
+                inputs_by_txids.entry(txids).or_default().push(outpoint.clone());
+            }
+            UtxoUse::Removed => spent.push(outpoint.clone()),
+        }
+    }
+    let outpoints = held.iter().filter_map(|held| held.outpoint.as_ref());
+    let with_change: BTreeSet<&str> = outpoints.map(|outpoint| &*outpoint.txid).collect();
+    for (txids, inputs) in inputs_by_txids {
+        // Change proves a transaction at any depth, also on a node without a transaction index.
+        let mut is_ours = txids.iter().any(|txid| with_change.contains(txid.as_str()));
+        for txid in &txids {
+            is_ours = is_ours || node.status(txid, height).await? != TransactionStatus::Unknown;
+        }
+        if is_ours {
+            spent.extend(inputs);
+        }
+    }
+    Ok(spent)
 }
 
 /// Returns the transfers that the log has booked, but not yet settled.
@@ -250,7 +290,7 @@ struct RecordedCoins {
 #[derive(Clone, Copy)]
 enum CoinLocation {
     OnChain,
-    /// A transaction of ours may have spent it.
+    /// A transaction of ours has spent it.
     Spent,
     /// The chain took it back.
     Gone,
@@ -337,18 +377,21 @@ impl RecordedFunds {
         coins.into_iter().flat_map(BTreeMap::keys)
     }
 
-    /// Marks the UTXOs that the node didn't find because we have spent them since the copy. A busy wallet would
-    /// otherwise have a shortfall in every comparison.
-    fn mark_spent(&mut self, held: &[Held], is_spent: impl Fn(&OutPoint) -> bool) {
-        let Self::Coins(recorded) = self else { return };
+    /// The UTXOs that should be on the chain, but that the node didn't find.
+    fn missing(&self, held: &[Held]) -> Vec<&OutPoint> {
+        let Self::Coins(recorded) = self else { return Vec::new() };
         let unspent: BTreeSet<_> = held.iter().filter_map(|held| held.outpoint.as_ref()).collect();
-        for (outpoint, (_, location)) in &mut recorded.coins {
-            if matches!(location, CoinLocation::OnChain)
-                && !unspent.contains(outpoint)
-                && is_spent(outpoint)
-            {
-                *location = CoinLocation::Spent;
-            }
+        let expected = recorded.coins.iter().filter_map(|(outpoint, (_, location))| {
+            matches!(location, CoinLocation::OnChain).then_some(outpoint)
+        });
+        expected.filter(|outpoint| !unspent.contains(outpoint)).collect()
+    }
+
+    fn mark_spent(&mut self, outpoint: &OutPoint) {
+        if let Self::Coins(recorded) = self
+            && let Some((_, location)) = recorded.coins.get_mut(outpoint)
+        {
+            *location = CoinLocation::Spent;
         }
     }
 
@@ -452,9 +495,9 @@ fn possible_items(
 }
 
 impl RecordedCoins {
-    fn add(&mut self, coins: &Coins, coin: &Coin, location: CoinLocation) {
-        let location =
-            if coins.gone.contains(&coin.outpoint) { CoinLocation::Gone } else { location };
+    fn add(&mut self, coins: &Coins, coin: &Coin) {
+        let is_gone = coins.gone.contains(&coin.outpoint);
+        let location = if is_gone { CoinLocation::Gone } else { CoinLocation::OnChain };
         self.coins.insert(coin.outpoint.clone(), (coin.sums(self.native), location));
     }
 
@@ -467,20 +510,17 @@ impl RecordedCoins {
         for coin in
             coins.free.range((last, Bound::Unbounded)).map(|(_, coin)| coin).take(COPY_BATCH)
         {
-            self.add(coins, coin, CoinLocation::OnChain);
+            self.add(coins, coin);
             copied = copied.saturating_add(1);
         }
         if copied == COPY_BATCH {
             return true;
         }
         for (transfer, reserved) in &coins.reserved {
-            let transactions = transactions(state, *transfer);
-            let location =
-                if transactions.is_empty() { CoinLocation::OnChain } else { CoinLocation::Spent };
             for coin in reserved.values() {
-                self.add(coins, coin, location);
+                self.add(coins, coin);
             }
-            self.transactions.extend(transactions.into_iter().map(str::to_owned));
+            self.transactions.extend(transactions(state, *transfer));
         }
         false
     }
@@ -524,20 +564,33 @@ impl RecordedCoins {
 }
 
 /// The ids of a transfer's transactions that its chain may take.
-fn transactions(state: &State, transfer: TransferId) -> BTreeSet<&str> {
+fn transactions(state: &State, transfer: TransferId) -> BTreeSet<String> {
     let attempts = state.transfers.get(&transfer).and_then(|transfer| transfer.attempts());
     let complete = attempts.into_iter().flat_map(|attempts| attempts.complete.values());
-    complete.map(|attempt| attempt.signed.transaction.as_str()).collect()
+    complete.map(|attempt| attempt.signed.transaction.clone()).collect()
 }
 
-/// Whether a UTXO of the wallet has since left the log, or is an input of a signed transaction.
-fn is_spent(state: &State, wallet: WalletId, outpoint: &OutPoint) -> bool {
+/// What the log now says of a UTXO that it had when the scan began.
+enum UtxoUse {
+    Free,
+    /// A transfer has reserved it. `txids` are those of its signed attempts, if any.
+    Reserved {
+        txids: BTreeSet<String>,
+    },
+    /// A confirmed transfer has spent it, or a reorg has reverted it.
+    Removed,
+}
+
+fn utxo_use(state: &State, wallet: WalletId, outpoint: &OutPoint) -> UtxoUse {
     let holding = state.wallets.get(&wallet).and_then(|wallet| wallet.holding().ok());
     let coins = holding.and_then(|holding| holding.funds.coins().ok());
-    coins.filter(|coins| !coins.free.contains_key(outpoint)).is_some_and(|coins| {
-        let spender = coins.reserved.iter().find(|(_, reserved)| reserved.contains_key(outpoint));
-        spender.is_none_or(|(transfer, _)| !transactions(state, *transfer).is_empty())
-    })
+    let Some(coins) = coins.filter(|coins| !coins.free.contains_key(outpoint)) else {
+        return UtxoUse::Free;
+    };
+    match coins.reserved.iter().find(|(_, reserved)| reserved.contains_key(outpoint)) {
+        Some((transfer, _)) => UtxoUse::Reserved { txids: transactions(state, *transfer) },
+        None => UtxoUse::Removed,
+    }
 }
 
 /// Whether the log has the output as a UTXO, or as a deposit that waits for its confirmations or for compliance.

@@ -2,7 +2,13 @@
 //! is none. Most tests compare the wallet of a [`WalletLog`] with what a node reports.
 
 use super::*;
+use crate::{
+    connect,
+    tests::{Answers, serve},
+};
+use serde_json::json;
 use std::collections::BTreeSet;
+use strongroom_chains::bitcoin::Chain;
 use strongroom_domain::{
     AccountId, Address, AddressPath, Asset, Bytes, ClientId, DepositId, Event, Intent, KeyId,
     Network, PersonId, ProposalId, SignerId, State, Stream, Timestamp, TransferId, WalletId,
@@ -163,6 +169,35 @@ impl WalletLog {
     }
 }
 
+impl ReadState for WalletLog {
+    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
+        read(&self.0)
+    }
+}
+
+/// Finishes a scan that began when the log knew `recorded`. The node's chain has only its genesis block, and its mempool
+/// has the transaction of `in_mempool`.
+async fn gap_after_scan(
+    book: &WalletLog,
+    mut recorded: RecordedFunds,
+    held: &[Held],
+    in_mempool: &OutPoint,
+) -> Gap {
+    let genesis = Chain::of(LTC.network()).unwrap().genesis;
+    let answers: Answers = vec![
+        (in_mempool.txid.to_string().leak(), json!({})),
+        ("getrawtransaction", json!({ "code": -5, "message": "No such mempool transaction" })),
+        ("getblockchaininfo", json!({ "blocks": 0, "bestblockhash": genesis })),
+        ("getblockhash", json!(genesis)),
+        ("getblock", json!({ "hash": genesis, "height": 0, "confirmations": 1, "tx": [] })),
+    ];
+    let node = connect(LTC.network(), serve(answers).await).unwrap();
+    for outpoint in spent_by_us(book, node.as_ref(), WALLET, &recorded, held, 0).await.unwrap() {
+        recorded.mark_spent(&outpoint);
+    }
+    book.compare(&recorded, held).gap()
+}
+
 fn block() -> BlockRef {
     BlockRef { height: 9, hash: "09".repeat(32) }
 }
@@ -278,14 +313,25 @@ fn a_change_while_a_wallet_is_copied_is_no_difference() {
     assert_eq!(lacks, Gap::Less(Amount::new(500)), "every UTXO was copied");
 }
 
-#[test]
-fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
+#[tokio::test]
+async fn what_an_open_transfer_spends_and_gets_back_is_no_difference() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.coin(1, 500);
     book.signed(1, &outpoint(2));
     // Before the transaction is in a block, and after, with its change.
     assert_eq!(book.gap(&[utxo(1, 500, DEEP)]), Gap::None);
-    assert_eq!(book.gap(&[utxo(2, 400, DEEP)]), Gap::None);
+    let change = [utxo(2, 400, DEEP)];
+    assert_eq!(gap_after_scan(&book, book.recorded(), &change, &outpoint(7)).await, Gap::None);
+}
+
+#[tokio::test]
+async fn a_signed_withdrawal_does_not_hide_the_theft_of_its_input() {
+    let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
+    book.coin(1, 500);
+    book.signed(1, &outpoint(2));
+    let theft = outpoint(7);
+    let gap = gap_after_scan(&book, book.recorded(), &[], &theft).await;
+    assert_eq!(gap, Gap::Less(Amount::new(500)));
 }
 
 #[test]
@@ -423,15 +469,15 @@ fn a_comparison_says_what_a_wallet_has_of_each_asset() {
     assert_eq!(on_chain, expected.into());
 }
 
-#[test]
-fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
+#[tokio::test]
+async fn a_utxo_that_we_spend_during_the_scan_is_no_shortfall() {
     let mut book = WalletLog::on(Network::LITECOIN_REGTEST);
     book.coin(1, 500);
     book.coin(2, 70);
-    let mut recorded = book.recorded();
+    let recorded = book.recorded();
     book.signed(1, &outpoint(9));
-    recorded.mark_spent(&[], |outpoint| is_spent(&book.0, WALLET, outpoint));
-    assert_eq!(book.compare(&recorded, &[]).gap(), Gap::Less(Amount::new(70)));
+    let gap = gap_after_scan(&book, recorded, &[], &outpoint(9)).await;
+    assert_eq!(gap, Gap::Less(Amount::new(70)));
 }
 
 /// Nodes of Solana and Tron report current balances, which include deposits that still need confirmations.

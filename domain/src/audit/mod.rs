@@ -71,12 +71,6 @@ impl Audited {
         self.state.head
     }
 
-    /// Like [`Self::extend_each`] without a [`ContentCheck`], for logs with placeholders instead of real addresses and
-    /// transactions. Readers of a real log call `chains::accept`.
-    pub fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation> {
-        self.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
-    }
-
     /// Applies an entry if [`decide_entry`] returns the same events, and calls `after_each` with the state after each
     /// event. The caller has verified the entry's bytes and the hash chain. After an error this state must not be used
     /// any more, because it may have applied a part of the entry.

@@ -21,6 +21,17 @@ use strongroom_domain::{
 };
 use strongroom_ledger::{EntryRef, Payload, leaf_hash};
 
+/// Audits the logs of these tests, which have placeholders instead of real addresses and transactions.
+pub(crate) trait WithoutContentCheck {
+    fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation>;
+}
+
+impl WithoutContentCheck for Audited {
+    fn extend(&mut self, recorded: &Recorded) -> Result<(), Violation> {
+        self.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
+    }
+}
+
 #[derive(Clone)]
 pub(crate) struct Book {
     /// By which the server decides.

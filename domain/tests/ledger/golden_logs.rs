@@ -4,7 +4,7 @@
 //! with which they begin, so each entry follows the nearest one above it that has the position before.
 
 use crate::{
-    book::entry_with_payload,
+    book::{WithoutContentCheck as _, entry_with_payload},
     calls, clearances,
     golden::{golden, histories, write_new},
     rules,

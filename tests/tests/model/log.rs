@@ -11,7 +11,7 @@ use crate::reading::Reading;
 use crate::transaction::{self, Pays, Set, TxId, bit, has};
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError, RwLock};
-use strongroom_domain::audit::{Audited, Authorised};
+use strongroom_domain::audit::{Audited, Authorised, Violation};
 use strongroom_domain::transfer::{AttemptAuthorised, Transfer};
 use strongroom_domain::wallet::Funds;
 use strongroom_domain::{
@@ -127,7 +127,7 @@ impl Log {
     fn write(&mut self, recorded: &Recorded, flaw: Option<Flaw>) {
         let written = match &mut self.fold {
             Fold::Audited(audited) => {
-                audited.extend(recorded).map_err(|violation| violation.to_string())
+                audit(audited, recorded).map_err(|violation| violation.to_string())
             }
             Fold::Believed(state) => state.evolve(recorded).map_err(|error| error.to_string()),
         };
@@ -139,7 +139,7 @@ impl Log {
         if let Some(blind) = self.blind.as_mut().filter(|_| !is_freeze) {
             let position = blind.head().position.next().unwrap();
             let head = Head { position, ..recorded.head };
-            blind.extend(&Recorded { head, ..recorded.clone() }).unwrap();
+            audit(blind, &Recorded { head, ..recorded.clone() }).unwrap();
         }
         self.length = u16::try_from(recorded.head.position.get()).unwrap();
         self.reading.note(recorded);
@@ -353,4 +353,9 @@ impl Logs {
         }
         Some(next)
     }
+}
+
+/// Applies an entry without checking its content, because the model has placeholders instead of transactions.
+fn audit(audited: &mut Audited, recorded: &Recorded) -> Result<(), Violation> {
+    audited.extend_each(recorded, |_, _, _, _| Ok(()), |_, _| ())
 }

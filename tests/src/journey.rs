@@ -43,9 +43,6 @@ pub const SETTLED: u32 = 100;
 /// The lovelace that others pay along with a token on Cardano, where no output can have tokens alone.
 pub const ALONG: u128 = 1_500_000;
 
-/// The label that [`Desk::allow`] gives the first destination. Rules that name it also get all later ones.
-pub const FIRST_DESTINATION: &str = "outside-1";
-
 /// A wallet, an account of one client, and the client's deposit address.
 #[derive(Clone, Debug)]
 pub struct Custody {
@@ -254,11 +251,6 @@ impl Desk {
             let same = |entry: &Value| entry["address"] == address.as_str();
             if !allowed.iter().any(same) {
                 let label = format!("outside-{}", allowed.len() + 1);
-                let rules = policy["rules"].as_array_mut().expect("a list").iter_mut();
-                rules
-                    .filter_map(|rule| rule.pointer_mut("/scope/destinations")?.as_array_mut())
-                    .filter(|labels| labels.contains(&json!(FIRST_DESTINATION)))
-                    .for_each(|labels| labels.push(json!(label)));
                 allowed
                     .push(json!({"network": network.name(), "address": address, "label": label}));
             }

@@ -138,10 +138,10 @@ fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut Destina
 
 /// The scopes of the rules with this demand that can apply to a payment to the destination.
 fn scopes<'a>(policy: &'a Policy, demand: &Demand, destination: &Destination) -> Vec<&'a Scope> {
-    let Destination { network, label, .. } = destination;
+    let network = &destination.network;
     let rules = policy.rules.iter().filter(|rule| rule.demand == *demand);
     let can_apply = |scope: &&Scope| {
-        (scope.destinations.is_empty() || scope.destinations.contains(label))
+        scope.fits_destination(Some(destination))
             && (scope.networks.is_empty() || scope.networks.contains(network))
             && (scope.assets.is_empty() || scope.assets.iter().any(|asset| network.holds(*asset)))
     };

@@ -36,10 +36,17 @@ impl Label {
         Self(format!("our wallet {wallet}"))
     }
 
-    /// Whether it reads like one of the two labels above, which the rules give only to destinations that they have verified.
+    /// Whether it is `allowlisted`, which in a rule's scope selects every destination with an allowlist entry of its own.
+    pub(crate) fn is_allowlisted(&self) -> bool {
+        self.0 == "allowlisted"
+    }
+
+    /// Whether it reads like one of the three labels above, which have a meaning that no allowlist entry may borrow.
     pub(crate) fn is_reserved(&self) -> bool {
         let wallet = self.0.strip_prefix("our wallet ");
-        *self == Self::own_at_successor() || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
+        *self == Self::own_at_successor()
+            || self.is_allowlisted()
+            || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
     }
 
     /// Whether it can be the id of a rule, a group, a currency, an operation or a cosigner: 1 to 40 of `a-z`, `0-9`

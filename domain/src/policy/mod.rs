@@ -184,17 +184,16 @@ impl Policy {
     }
 
     /// Returns a test of whether a label in a scope selects a destination on one of the scope's networks.
+    /// `allowlisted` always passes, because it also selects future entries.
     fn label_matcher(&self) -> impl Fn(&Scope, &Label) -> bool {
         let mut networks = BTreeMap::<_, Vec<_>>::new();
         for destination in &self.destinations {
             networks.entry(destination.label.clone()).or_default().push(destination.network);
         }
         move |scope, label| {
-            networks
-                .get(label)
-                .into_iter()
-                .flatten()
-                .any(|network| evaluate::fits(&scope.networks, network))
+            let mut with_label = networks.get(label).into_iter().flatten();
+            label.is_allowlisted()
+                || with_label.any(|network| evaluate::fits(&scope.networks, network))
         }
     }
 

@@ -1,6 +1,6 @@
 //! One rule of a policy: which transfers it applies to, and what it demands of them.
 
-use super::{Demand, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
+use super::{Demand, Destination, Label, Policy, QuantityError, VelocityLimit, evaluate::fits};
 use crate::{Amount, Asset, ClientId, Network, PersonId, WalletId, wallet::Tier};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
@@ -31,7 +31,7 @@ pub struct Scope {
     /// The classes that the policy gives clients.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub classes: BTreeSet<Label>,
-    /// Labels of destinations on the allowlist.
+    /// Labels of destinations on the allowlist, or `allowlisted` for all of them except `any`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub destinations: BTreeSet<Label>,
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
@@ -72,6 +72,20 @@ impl From<Threshold> for VelocityLimit {
 impl Scope {
     pub fn is_everything(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Whether `destinations` selects a payee with this allowlist entry, or with none.
+    pub fn fits_destination(&self, listed: Option<&Destination>) -> bool {
+        self.destinations.is_empty()
+            || listed.is_some_and(|listed| {
+                self.destinations.contains(&listed.label)
+                    || (!listed.address.is_any() && self.selects_all_allowlisted())
+            })
+    }
+
+    /// Whether `destinations` has `allowlisted`, so that it also selects entries that are added later.
+    pub(crate) fn selects_all_allowlisted(&self) -> bool {
+        self.destinations.iter().any(Label::is_allowlisted)
     }
 
     /// Whether the sets about wallets, their tiers, networks and assets match.

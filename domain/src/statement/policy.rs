@@ -209,6 +209,8 @@ impl PolicyParts {
                 rules_by_label.entry(label).or_default().insert(&rule.id);
             }
         }
+        let inescapable = rules.iter().filter(|rule| rule.scope.selects_all_allowlisted());
+        let inescapable: BTreeSet<_> = inescapable.map(|rule| &rule.id).collect();
         let no_rules = BTreeSet::new();
         let rules_for = |label| rules_by_label.get(label).unwrap_or(&no_rules);
         let wildcards = destinations.iter().filter(|destination| destination.address.is_any());
@@ -218,6 +220,7 @@ impl PolicyParts {
             let own = rules_for(label);
             let escaped =
                 rules_for_any.get(network).into_iter().flat_map(|any| any.difference(own));
+            let escaped = escaped.filter(|rule| !inescapable.contains(**rule));
             let sentence = phrase!(
                 "known as {}{}{}",
                 label,

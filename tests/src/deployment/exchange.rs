@@ -12,7 +12,7 @@ use super::{
     ComplianceServer, Deployment, Desk, Person, compliance::enrol_key, programs::run, write_private,
 };
 use crate::{
-    journey::{Custody, address_of_nobody, text},
+    journey::{Custody, text},
     regtest::process::{Process, free_port},
 };
 
@@ -158,12 +158,7 @@ fn enrol_accounting(desk: &Desk, key_file: &Path) -> String {
 /// Enacts a policy by which programs approve bookings, and payouts to anybody from these two wallets. People still
 /// approve payments to listed destinations, and other wallets pay only these.
 fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
-    let current = || desk.initiator().get("/policy").ok()["policy"].take();
-    // People's rules must select a destination, because an empty scope would mean all of them.
-    if current()["destinations"] == json!([]) {
-        desk.allow(&[(litecoin.network, address_of_nobody(litecoin.network))]);
-    }
-    let mut policy = current();
+    let mut policy = desk.initiator().get("/policy").ok()["policy"].take();
     let networks = [litecoin.network, ether.network];
     keep_people_to_the_list(&mut policy, networks);
     let destinations = policy["destinations"].as_array_mut().expect("a list");
@@ -199,14 +194,12 @@ fn let_programs_pay(desk: &Desk, litecoin: &Custody, ether: &Custody) {
 
 /// Limits the charter's permit, and its rules that ask people on these networks, to destinations that are listed one by one.
 fn keep_people_to_the_list(policy: &mut Value, networks: [Network; 2]) {
-    let destinations = policy["destinations"].as_array().expect("a list").iter();
-    let labels: Vec<_> = destinations.map(|destination| text(destination, "label")).collect();
     let asking_people = networks.map(|network| format!("amounts-{network}"));
     let mut narrowed = 0;
     for rule in policy["rules"].as_array_mut().expect("a list") {
         let id = text(rule, "id");
         if id == "what-we-pay" || asking_people.contains(&id) {
-            rule["scope"] = json!({ "destinations": labels });
+            rule["scope"] = json!({ "destinations": ["allowlisted"] });
             narrowed += 1;
         }
     }

@@ -134,7 +134,7 @@ impl Policy {
             }
             if destination.label.is_reserved() {
                 return invalid(format!(
-                    "approvers would mistake `{}` for one of our own wallets: choose another label",
+                    "the label `{}` is reserved, so approvers would misread it: choose another",
                     destination.label
                 ));
             }

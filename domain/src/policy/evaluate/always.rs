@@ -46,7 +46,7 @@ impl Evaluation<'_> {
             }
             Some(_) | None => {}
         }
-        match self.label {
+        match self.listed.map(|listed| &listed.label) {
             Some(label) => {
                 RuleAnswer::pass("the destination is on the allowlist").with_input("label", label)
             }

@@ -7,8 +7,8 @@ mod value;
 pub(super) use always::{BUILT_IN_RULES, refill_reason};
 
 use super::{
-    Case, Cleared, Kind, Label, Policy, PolicyDecision, PolicyRule, Quorums, Requirement,
-    RuleVerdict, Scope, Threshold, Valuation,
+    Case, Cleared, Destination, Kind, Label, Policy, PolicyDecision, PolicyRule, Quorums,
+    Requirement, RuleVerdict, Scope, Threshold, Valuation,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -62,8 +62,8 @@ impl RuleAnswer {
 pub(crate) struct Evaluation<'a> {
     pub(super) policy: &'a Policy,
     pub(super) case: &'a Case<'a>,
-    /// The destination's name on the allowlist.
-    pub(super) label: Option<&'a Label>,
+    /// The destination's entry on the allowlist.
+    pub(super) listed: Option<&'a Destination>,
     /// What the transfer is worth, or why its value is unknown.
     pub(super) priced: Result<Valuation, String>,
 }
@@ -74,7 +74,7 @@ impl Policy {
         let evaluation = Evaluation {
             policy: self,
             case,
-            label: self.label(intent.network(), &intent.destination),
+            listed: self.listed(intent.network(), &intent.destination),
             priced: self.priced(case),
         };
         let mut verdicts = Vec::new();
@@ -134,7 +134,7 @@ impl Evaluation<'_> {
             scope.fits_wallet(intent.wallet, intent.network, case.wallet_tier, paid)
                 && fits(&scope.clients, &case.client)
                 && fits_some(&scope.classes, case.class)
-                && fits_some(&scope.destinations, self.label)
+                && scope.fits_destination(self.listed)
                 && fits(&scope.initiators, &case.maker);
         match scope.over {
             _ if !fits_all_sets => Ok(false),

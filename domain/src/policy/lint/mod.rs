@@ -154,12 +154,13 @@ fn meet<T: Ord>(a: &BTreeSet<T>, b: &BTreeSet<T>) -> bool {
 /// Whether some transfer can be in both scopes.
 pub(super) fn overlap(policy: &Policy, a: &Scope, b: &Scope) -> bool {
     let both = assets(policy, b);
+    let is_in_both = |listed| a.fits_destination(Some(listed)) && b.fits_destination(Some(listed));
     assets(policy, a).iter().any(|asset| both.contains(asset))
         && meet(&a.wallets, &b.wallets)
         && meet(&a.wallet_tiers, &b.wallet_tiers)
         && meet(&a.clients, &b.clients)
         && meet(&a.classes, &b.classes)
-        && meet(&a.destinations, &b.destinations)
+        && (meet(&a.destinations, &b.destinations) || policy.destinations.iter().any(is_in_both))
         && meet(&a.initiators, &b.initiators)
 }
 
@@ -178,9 +179,8 @@ fn why_never_applies(policy: &Policy, rule: &PolicyRule) -> Option<String> {
     if rule.demand.kind() == Kind::BookVelocity {
         return rule.demand.inner().never_applies(&scope_assets);
     }
-    let destinations = policy.destinations.iter().filter(|destination| {
-        scope.destinations.is_empty() || scope.destinations.contains(&destination.label)
-    });
+    let destinations =
+        policy.destinations.iter().filter(|destination| scope.fits_destination(Some(destination)));
     if !destinations
         .into_iter()
         .any(|destination| scope_assets.iter().any(|asset| destination.network.holds(*asset)))

@@ -22,7 +22,7 @@ impl RuleKind for Allowlist {
         let case = transfer.case;
         let network = case.intent.network();
         let address = &case.intent.destination;
-        let Some(label) = transfer.label else {
+        let Some(label) = transfer.listed.map(|listed| &listed.label) else {
             return Some(match transfer.own_address() {
                 Some(description) => RuleAnswer::pass(description),
                 None => {
@@ -124,6 +124,31 @@ mod tests {
         world.since.clear();
         world.is_refused(&cooling, "x-cool");
         world.passes(&policy([rule("x-cool", Allowlist { cooling_off_s: 0 })]));
+    }
+
+    #[test]
+    fn a_rule_for_allowlisted_destinations_selects_every_entry_but_any() {
+        let scope = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
+        let mut closed = policy([PolicyRule { scope, ..rule("x-no", Demand::Forbid) }]);
+        let entry = |to: &str, name: &str| Destination {
+            network: LTC.network(),
+            address: address(to),
+            label: label(name),
+            calls: Vec::new(),
+        };
+        assert_eq!(closed.check(), Ok(()));
+        assert_eq!(closed.without_unlisted_labels(&closed.rules), closed.rules);
+        let mut borrowed = closed.clone();
+        borrowed.destinations.push(entry("rltc1qthief", "allowlisted"));
+        assert_eq!(borrowed.check().unwrap_err().rule, Rule::PolicyInvalid);
+
+        closed.destinations.extend([entry("rltc1qnew", "new"), entry("any", "clients")]);
+        let mut world = World::new();
+        world.is_refused(&closed, "x-no");
+        world.intent.destination = address("rltc1qnew");
+        world.is_refused(&closed, "x-no");
+        world.intent.destination = address("rltc1qstranger");
+        world.passes(&closed);
     }
 
     #[test]

@@ -251,11 +251,8 @@ impl Scope {
                     && fits_some(&self.classes, policy.class(clients, *client))
             }
             CountedFor::Destination(network, address) => {
-                let label = policy.label(*network, address);
                 fits(&self.networks, network)
-                    && label.map_or(self.destinations.is_empty(), |label| {
-                        fits(&self.destinations, label)
-                    })
+                    && self.fits_destination(policy.listed(*network, address))
             }
             CountedFor::Initiator(person) => fits(&self.initiators, person),
             CountedFor::All => true,

@@ -140,9 +140,11 @@ impl Policy {
             return looser(format!("{} is new on the allowlist", new.label));
         }
         let is_payable = |destination: &&&Destination| {
-            let mut rules = old.rules.iter().filter(|rule| !never_refuses(rule));
+            let scopes =
+                old.rules.iter().filter(|rule| !never_refuses(rule)).map(|rule| &rule.scope);
+            let mut selective = scopes.filter(|scope| !scope.destinations.is_empty());
             self.listed(destination.network, &destination.address).is_some()
-                || rules.any(|rule| rule.scope.destinations.contains(&destination.label))
+                || selective.any(|scope| scope.fits_destination(Some(destination)))
         };
         match before.difference(&after).find(is_payable) {
             None => Ok(()),

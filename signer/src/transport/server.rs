@@ -5,7 +5,7 @@ use std::{
     collections::BTreeMap,
     io,
     net::{Shutdown, SocketAddr, TcpListener, TcpStream, ToSocketAddrs},
-    os::fd::{AsRawFd, RawFd},
+    os::fd::{AsRawFd, OwnedFd, RawFd},
     panic::{AssertUnwindSafe, catch_unwind},
     sync::{
         Arc, Mutex, MutexGuard, PoisonError,
@@ -21,8 +21,7 @@ use strongroom_signer_connection::{Frame, Inbox};
 
 use super::{PinnedServers, connection::Connection};
 
-/// The pause between checks for new connections and for a stop. `accept` can't be interrupted
-/// without a connection to itself.
+/// The pause after a failed `accept`, which keeps failing while the process is out of file descriptors.
 const PAUSE: Duration = Duration::from_millis(10);
 
 #[derive(Debug, Clone, Copy)]
@@ -65,8 +64,12 @@ pub struct Server {
 }
 
 /// Stops [`Server::run`] from another thread.
-#[derive(Clone, Default)]
-pub struct Stopper(Arc<AtomicBool>);
+#[derive(Clone)]
+pub struct Stopper {
+    is_stopped: Arc<AtomicBool>,
+    /// The listening socket. Only a stream has `shutdown`, which on Linux also wakes a blocked `accept`.
+    listener: Arc<TcpStream>,
+}
 
 /// A request, and the connection for its answer.
 struct Request {
@@ -82,8 +85,8 @@ impl Server {
         limits: Limits,
     ) -> io::Result<Self> {
         let listener = TcpListener::bind(address)?;
-        listener.set_nonblocking(true)?;
-        let stopper = Stopper::default();
+        let socket = TcpStream::from(OwnedFd::from(listener.try_clone()?));
+        let stopper = Stopper { is_stopped: Arc::default(), listener: Arc::new(socket) };
         Ok(Self { listener, tls, servers, limits, stopper, sockets: Mutex::default() })
     }
 
@@ -105,7 +108,7 @@ impl Server {
             for _ in 0..self.limits.workers {
                 scope.spawn(|| handle_requests(&queue, handler));
             }
-            while !self.stopper.0.load(Ordering::SeqCst) {
+            while !self.stopper.is_stopped() {
                 match self.listener.accept().and_then(|(socket, _)| self.admit(socket)) {
                     Ok(Some((number, socket))) => {
                         let requests = requests.clone();
@@ -115,7 +118,7 @@ impl Server {
                         });
                     }
                     Ok(None) => tracing::warn!("too many connections: refused one"),
-                    Err(error) if error.kind() == io::ErrorKind::WouldBlock => thread::sleep(PAUSE),
+                    Err(_) if self.stopper.is_stopped() => {}
                     Err(error) => {
                         tracing::warn!(%error, "can't accept a connection");
                         thread::sleep(PAUSE);
@@ -134,7 +137,6 @@ impl Server {
 
     /// Remembers a connection's socket under a new number, or returns `None` if there are too many.
     fn admit(&self, socket: TcpStream) -> io::Result<Option<(RawFd, TcpStream)>> {
-        socket.set_nonblocking(false)?;
         let mut sockets = self.sockets();
         if sockets.len() >= self.limits.connections {
             return Ok(None);
@@ -187,7 +189,13 @@ impl Server {
 impl Stopper {
     /// Ends `run` after the current requests, and closes all connections.
     pub fn stop(&self) {
-        self.0.store(true, Ordering::SeqCst);
+        self.is_stopped.store(true, Ordering::SeqCst);
+        // Fails only if an earlier call has shut it down.
+        let _ = self.listener.shutdown(Shutdown::Both);
+    }
+
+    fn is_stopped(&self) -> bool {
+        self.is_stopped.load(Ordering::SeqCst)
     }
 }
 

@@ -115,12 +115,12 @@ fn add_rules(context: &PageContext, charter: &CharterInForce, line: &mut Destina
     let usable_at = since.plus_seconds(policy.cooling_off_s());
     let permitted = scopes(policy, &Demand::Permit, destination);
     let forbidden = scopes(policy, &Demand::Forbid, destination);
-    let all_payments = Scope {
-        networks: [line.network].into(),
-        destinations: [destination.label.clone()].into(),
-        ..Scope::default()
+    // These scopes are known to select the destination, by its label or as `allowlisted`.
+    let forbids_all = |scope: &&Scope| {
+        let destinations = scope.destinations.clone();
+        scope.covers(&Scope { networks: [line.network].into(), destinations, ..Scope::default() })
     };
-    if permitted.is_empty() || forbidden.iter().any(|scope| scope.covers(&all_payments)) {
+    if permitted.is_empty() || forbidden.iter().any(forbids_all) {
         "Nobody".clone_into(&mut line.clients);
         line.state = state_as(Tone::Stopped, "Blocked");
         return;

@@ -19,6 +19,8 @@ pub struct Label(String);
 )]
 pub struct LabelError(String);
 
+const ALLOWLISTED: &str = "allowlisted";
+
 impl Label {
     /// The label as it was written, unescaped.
     pub fn as_str(&self) -> &str {
@@ -38,14 +40,14 @@ impl Label {
 
     /// Whether it is `allowlisted`, which in a rule's scope selects every destination with an allowlist entry of its own.
     pub(crate) fn is_allowlisted(&self) -> bool {
-        self.0 == "allowlisted"
+        self.0 == ALLOWLISTED
     }
 
     /// Whether it reads like one of the three labels above, which have a meaning that no allowlist entry may borrow.
     pub(crate) fn is_reserved(&self) -> bool {
         let wallet = self.0.strip_prefix("our wallet ");
         *self == Self::own_at_successor()
-            || self.is_allowlisted()
+            || self.0.eq_ignore_ascii_case(ALLOWLISTED)
             || wallet.is_some_and(|id| id.parse::<WalletId>().is_ok())
     }
 

@@ -209,22 +209,24 @@ impl PolicyParts {
                 rules_by_label.entry(label).or_default().insert(&rule.id);
             }
         }
-        let inescapable = rules.iter().filter(|rule| rule.scope.selects_all_allowlisted());
-        let inescapable: BTreeSet<_> = inescapable.map(|rule| &rule.id).collect();
+        let for_all_entries = rules.iter().filter(|rule| rule.scope.selects_all_allowlisted());
+        let for_all_entries: BTreeSet<_> = for_all_entries.map(|rule| &rule.id).collect();
         let no_rules = BTreeSet::new();
         let rules_for = |label| rules_by_label.get(label).unwrap_or(&no_rules);
         let wildcards = destinations.iter().filter(|destination| destination.address.is_any());
         let rules_for_any: BTreeMap<_, _> =
             wildcards.map(|any| (any.network, rules_for(&any.label))).collect();
         for Destination { network, address, label, calls } in destinations {
-            let own = rules_for(label);
+            let mut own = rules_for(label).clone();
+            if !address.is_any() {
+                own.extend(&for_all_entries);
+            }
             let escaped =
-                rules_for_any.get(network).into_iter().flat_map(|any| any.difference(own));
-            let escaped = escaped.filter(|rule| !inescapable.contains(**rule));
+                rules_for_any.get(network).into_iter().flat_map(|any| any.difference(&own));
             let sentence = phrase!(
                 "known as {}{}{}",
                 label,
-                clause("; selected by rules", own),
+                clause("; selected by rules", &own),
                 clause("; EXEMPT from rules for other addresses:", escaped)
             );
             // With its space, `any address` can't be the spelling of an address.
@@ -373,6 +375,14 @@ fn describe_scope(tokens: &Tokens, scope: &Scope) -> Phrase {
         initiators,
         over,
     } = scope;
+    // Elsewhere "on the allowlist" includes what `any` admits, so the bare label would hide that a rule was narrowed.
+    let destinations = destinations.iter().map(|label| {
+        if label.is_allowlisted() {
+            phrase!("addresses with their own allowlist entry (NOT those that only `any` admits)")
+        } else {
+            phrase!("{}", label)
+        }
+    });
     let clauses = [
         clause("; only of", assets),
         clause("; only on", networks),

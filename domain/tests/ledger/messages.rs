@@ -238,6 +238,20 @@ fn a_destination_shows_which_rules_it_escapes() {
 }
 
 #[test]
+fn a_rule_for_allowlisted_destinations_shows_whom_it_selects() {
+    let shown = shown_after(|policy| {
+        let scope = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
+        policy.rules.last_mut().unwrap().scope = scope;
+        policy.destinations.push(destination("rltc1qnew", "new"));
+    });
+    let has_line = |name: &str, words: &str| {
+        shown.iter().any(|line| line.starts_with(name) && line.contains(words))
+    };
+    assert!(has_line("rule large-waits", "NOT those that only `any` admits"), "{shown:?}");
+    assert!(has_line("may pay rltc1qnew", "selected by rules large-waits"), "{shown:?}");
+}
+
+#[test]
 fn an_address_cannot_pass_for_the_wildcard() {
     let mut old = policy();
     old.destinations.push(destination("anybody", "clients"));

@@ -22,7 +22,7 @@ impl RuleKind for Allowlist {
         let case = transfer.case;
         let network = case.intent.network();
         let address = &case.intent.destination;
-        let Some(label) = transfer.listed.map(|listed| &listed.label) else {
+        let Some(listed) = transfer.listed else {
             return Some(match transfer.own_address() {
                 Some(description) => RuleAnswer::pass(description),
                 None => {
@@ -30,10 +30,9 @@ impl RuleKind for Allowlist {
                 }
             });
         };
-        let listed = transfer.policy.listed(network, address);
-        let listed = listed.map_or(address, |destination| &destination.address);
+        let label = &listed.label;
         let dates = case.facts.destinations_since.get(&network);
-        let Some(since) = dates.and_then(|addresses| addresses.get(listed)) else {
+        let Some(since) = dates.and_then(|addresses| addresses.get(&listed.address)) else {
             // A linter or a dry run evaluates the policy before it is in force, when the destination has no date yet.
             let reason = format!("{label} would be new on the allowlist");
             return Some(RuleAnswer::new(self.cooling_off_s == 0, reason));
@@ -127,9 +126,10 @@ mod tests {
     }
 
     #[test]
-    fn a_rule_for_allowlisted_destinations_selects_every_entry_but_any() {
+    fn allowlisted_selects_every_entry_but_any() {
         let scope = Scope { destinations: [label("allowlisted")].into(), ..Scope::default() };
         let mut closed = policy([PolicyRule { scope, ..rule("x-no", Demand::Forbid) }]);
+        closed.prices = None;
         let entry = |to: &str, name: &str| Destination {
             network: LTC.network(),
             address: address(to),
@@ -139,7 +139,7 @@ mod tests {
         assert_eq!(closed.check(), Ok(()));
         assert_eq!(closed.without_unlisted_labels(&closed.rules), closed.rules);
         let mut borrowed = closed.clone();
-        borrowed.destinations.push(entry("rltc1qthief", "allowlisted"));
+        borrowed.destinations.push(entry("rltc1qthief", "Allowlisted"));
         assert_eq!(borrowed.check().unwrap_err().rule, Rule::PolicyInvalid);
 
         closed.destinations.extend([entry("rltc1qnew", "new"), entry("any", "clients")]);

@@ -170,9 +170,11 @@ fn nobody_alone_removes_a_destination_that_can_still_be_paid() {
     assert_eq!(removed(&anybody), Ok(()));
     anybody.destinations.push(anybody_else());
     assert!(removed(&anybody).is_err());
-    let scope = Scope { destinations: [label("exchange")].into(), ..Scope::default() };
-    let named = policy([scoped("z-no", scope, Demand::Forbid)]);
-    assert!(removed(&named).is_err(), "our own wallets can be paid without the allowlist");
+    for name in ["exchange", "allowlisted"] {
+        let scope = Scope { destinations: [label(name)].into(), ..Scope::default() };
+        let named = policy([scoped("z-no", scope, Demand::Forbid)]);
+        assert!(removed(&named).is_err(), "our own wallets can be paid without the allowlist");
+    }
 }
 
 /// With other amounts, a wallet that was given up could pay more.

@@ -1,5 +1,5 @@
 #![allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by a panic")]
-//! Runs the program `attack` with new seeds, and checks what makes its findings believable.
+//! Runs the program `attack` and checks what makes its findings believable.
 
 use std::process::Command;
 
@@ -20,6 +20,16 @@ fn attack(arguments: &[&str]) -> String {
 }
 
 #[test]
+fn the_first_episodes_steal_nothing() {
+    for network in ["bitcoin-regtest", "ethereum-dev"] {
+        let options = ["--network", network, "--threads", "1", "--first-seed", "1"];
+        let report = attack(&[&options[..], &["--actions", "1000"]].concat());
+        assert!(report.contains("payments signed"), "the attacks prove nothing:\n{report}");
+    }
+}
+
+#[test]
+#[ignore = "a random seed can fail an unrelated change: `make test-all`"]
 fn a_minute_of_new_attacks_steals_nothing() {
     // A slow machine may play only one episode in a minute, and not each episode has a payment.
     let has_paid = (0..10).any(|_| attack(&["--minutes", "1"]).contains("payments signed"));

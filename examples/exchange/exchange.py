@@ -3,7 +3,7 @@
 
 Clients sign up, deposit, trade, and withdraw to new addresses. No person approves anything. docs/integrate/exchange.md
 explains each part. It needs Python 3.9 and the program `openssl`."""
-import collections, http.server, json, sys, threading, time, uuid
+import collections, decimal, http.server, json, sys, threading, time, uuid
 from pathlib import Path
 
 from outside import OutsideWorld
@@ -11,6 +11,7 @@ from servers import compliance, config, custody, wait_for
 
 LTC, ETH = "litecoin-regtest/ltc", "ethereum-dev/eth"
 LOT = {LTC: 10**8, ETH: 25 * 10**15}  # One litecoin costs 0.025 ether. Amounts are in the smallest unit.
+DECIMALS = {LTC: 8, ETH: 18}
 NAMES = [f"{last}, {first}" for last in ("Adler", "Berg", "Costa", "Dahl") for first in ("Ada", "Ben", "Cleo", "Dario", "Eva")]
 CLIENTS = len(NAMES)
 TODAY = time.strftime("%Y-%m-%d", time.gmtime())
@@ -74,6 +75,10 @@ def pay_out(client, reference, address):
     return custody("/transactions", orders[reference])["transaction"]
 
 
+def shown(units, asset):
+    return f"{decimal.Decimal(units).scaleb(-DECIMALS[asset]).normalize():f} {asset.split('/')[1].upper()}"
+
+
 def check_statement(account):
     statement = custody(f"/accounts/{account}/statement?from={TODAY}")
     if int(statement["closing"]) != books[account]:
@@ -92,9 +97,9 @@ def check_chain(asset):
         owed = sum(int(custody(f"/accounts/{account}")["account"]["total"]) for account in accounts)
         held = world.balance(asset, [row["address"] for row in rows])
         if owed == held:
-            return print(f"agreed    {asset}: the books say {owed}, and the chain has {held}")
+            return print(f"agreed    the books and the chain both have {shown(held, asset)}")
         time.sleep(1)
-    sys.exit(f"{asset}: the books say {owed}, but the chain has {held}")
+    sys.exit(f"the books have {shown(owed, asset)}, but the chain has {shown(held, asset)}")
 
 
 def day():
@@ -122,9 +127,7 @@ def day():
         if world.balance(client.buys, [address]) != LOT[client.buys] // 2:
             sys.exit(f"{address} didn't get what was ordered")
     statements = [check_statement(account) for client in clients for account in client.accounts.values()]
-    print(f"checked   {len(statements)} statements. The last one has these lines:")
-    for line in statements[-1]["lines"]:
-        print(f"          {line['reference']}: received {line['received']}, paid {line['paid']}, balance {line['balance']}")
+    print(f"checked   {len(statements)} statements against the exchange's own books")
     for asset in LOT:
         check_chain(asset)
 

@@ -107,23 +107,14 @@ impl Client {
     }
 
     /// Repeats a GET until `done` accepts the response. Panics after `within`, with the last
-    /// response. Prints what the server is waiting for, whenever this changes.
+    /// response.
     pub fn wait(&self, path: &str, within: Duration, done: impl Fn(&Value) -> bool) -> Value {
         let started = Instant::now();
         let mut last = None;
-        let mut waiting = Value::Null;
         while started.elapsed() < within {
             match self.try_get(path) {
                 Ok(answer) if answer.status == 200 && done(&answer.body) => return answer.body,
-                Ok(answer) => {
-                    let row = answer.body.get("transaction").unwrap_or(&answer.body);
-                    let reason = &row["waiting"];
-                    if reason.is_string() && *reason != waiting {
-                        println!("   waiting   {}", reason.as_str().unwrap_or_default());
-                        waiting = reason.clone();
-                    }
-                    last = Some(format!("{} {}", answer.status, answer.body));
-                }
+                Ok(answer) => last = Some(format!("{} {}", answer.status, answer.body)),
                 Err(error) => last = Some(error.to_string()),
             }
             std::thread::sleep(Duration::from_millis(100));

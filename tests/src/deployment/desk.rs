@@ -34,7 +34,7 @@ impl Desk {
         let path = root.join(FILE);
         let why = |what: &dyn std::fmt::Display| {
             format!(
-                "no deployment runs in {}: {what}; start one by `make quick-start`",
+                "No deployment is running in {} ({what}). Start one with: make quick-start",
                 root.display()
             )
         };

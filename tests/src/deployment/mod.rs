@@ -43,7 +43,7 @@ pub use gate::GateProcess;
 pub use hsm::Hsm;
 pub use institution::{APPROVERS, Institution, Person, WAITS_ABOVE, WAITS_S};
 pub use networks::Networks;
-pub use observer::ObserverProcess;
+pub use observer::{FAST_OBSERVER_POLL, ObserverProcess};
 pub use outside::OutsideWitness;
 pub use prices::TestPrices;
 pub use programs::Programs;
@@ -57,7 +57,6 @@ use std::path::{Path, PathBuf};
 
 use crate::regtest::process::free_port;
 use founded::Founded;
-use networks::BitcoinNode;
 
 pub struct Deployment {
     /// The folder with all logs, data and configurations.
@@ -129,34 +128,6 @@ impl Deployment {
         assert_eq!(*leaf, institution.genesis.as_str(), "a stranger at {}", self.desk.url);
     }
 
-    /// Starts a Bitcoin node and restarts the server with it, if a program for one is installed.
-    pub fn add_bitcoin(&mut self) {
-        self.networks.bitcoin = BitcoinNode::start();
-        self.restart_with_bitcoin();
-    }
-
-    /// Starts Bitcoin and Lightning nodes, creates the gate's identity, and restarts the server with all of them.
-    pub fn add_lightning(&mut self) {
-        self.networks.add_lightning();
-        let gate =
-            GateProcess::init(&self.desk.programs, &self.root, &self.networks.lightning().ours);
-        self.server.add(&gate.node());
-        self.gate = Some(gate);
-        self.restart_with_bitcoin();
-    }
-
-    fn restart_with_bitcoin(&mut self) {
-        if let Some(node) = &self.networks.bitcoin {
-            self.server.add(&node.configuration());
-            if let Some(observer) = &self.observer {
-                observer.add(&node.configuration());
-            }
-            self.restart_server(|_| ());
-            self.desk.networks = self.networks.all();
-            self.desk.save(&self.root);
-        }
-    }
-
     /// Stops the server, calls `meanwhile`, and starts the server again. A running observer is restarted too, because it
     /// pauses for ten seconds after the server has not answered.
     pub fn restart_server<T>(&mut self, meanwhile: impl FnOnce(&Self) -> T) -> T {
@@ -171,6 +142,16 @@ impl Deployment {
             self.observer().launch();
         }
         result
+    }
+
+    /// Restarts the server and the observer without the fast polling of tests, for a deployment that stays up while idle.
+    pub fn slow_down_polling(&mut self) {
+        self.restart_server(|deployment| {
+            deployment.server.slow_down_polling();
+            if let Some(observer) = &deployment.observer {
+                observer.slow_down_polling();
+            }
+        });
     }
 
     /// Restarts the server, which then lets payments on this network wait so long for others to share a transaction.
@@ -213,16 +194,6 @@ impl Deployment {
     pub fn log_file(&self) -> PathBuf {
         self.server.data.join("log.db")
     }
-}
-
-/// Returns this port of loopback. If it is taken, says so and returns a free one.
-pub fn port_or_another(port: u16) -> u16 {
-    if std::net::TcpListener::bind(("127.0.0.1", port)).is_ok() {
-        return port;
-    }
-    let other = free_port();
-    println!("   port      {other} instead of {port}, which another program uses");
-    other
 }
 
 fn create_folder(root: &Path) -> PathBuf {

@@ -1,5 +1,5 @@
 //! The chain nodes of a deployment. There is always one for Litecoin and one for an EVM network, and
-//! tests choose the others. Bitcoin is left out if no program for it is installed.
+//! tests choose the others.
 
 use std::fmt::Write as _;
 
@@ -11,7 +11,6 @@ use crate::regtest::{
 };
 
 pub struct Networks {
-    /// `None` if neither bitcoind nor Go, which btcd needs, is installed.
     pub bitcoin: Option<BitcoinNode>,
     pub litecoin: Core,
     pub ethereum: Anvil,
@@ -55,11 +54,11 @@ impl BitcoinNode {
         }
     }
 
-    pub(super) fn start() -> Option<Self> {
+    fn start() -> Self {
         if find("bitcoind").is_some() {
-            Some(Self::Core(Box::new(Core::bitcoind())))
+            Self::Core(Box::new(Core::bitcoind()))
         } else {
-            find("btcd").map(|_| Self::Btcd(Box::new(Btcd::start())))
+            Self::Btcd(Box::new(Btcd::start()))
         }
     }
 
@@ -87,9 +86,9 @@ impl BitcoinNode {
 }
 
 impl Networks {
-    /// Starts Litecoin and Ethereum nodes, and one for Bitcoin if a program for it is installed.
+    /// Starts Bitcoin, Litecoin and Ethereum nodes.
     pub fn start() -> Self {
-        Self { bitcoin: BitcoinNode::start(), ..Self::without_bitcoin() }
+        Self { bitcoin: Some(BitcoinNode::start()), ..Self::without_bitcoin() }
     }
 
     /// Starts only Litecoin and Ethereum nodes.
@@ -135,16 +134,10 @@ impl Networks {
 
     /// Starts Bitcoin, Litecoin, anvil, and Lightning.
     pub fn with_lightning() -> Self {
-        let mut networks = Self::without_bitcoin();
-        networks.add_lightning();
-        networks
-    }
-
-    /// Starts Lightning, and the Bitcoin node under it.
-    pub(super) fn add_lightning(&mut self) {
         let btcd = Btcd::start();
-        self.lightning = Some(LightningNetwork::start(&btcd));
-        self.bitcoin = Some(BitcoinNode::Btcd(Box::new(btcd)));
+        let lightning = Some(LightningNetwork::start(&btcd));
+        let bitcoin = Some(BitcoinNode::Btcd(Box::new(btcd)));
+        Self { bitcoin, lightning, ..Self::without_bitcoin() }
     }
 
     /// Starts the nodes that a test of this network needs.

@@ -12,6 +12,8 @@ use crate::{
     regtest::process::{Process, free_port},
 };
 
+/// The setting with which an observer polls its nodes five times as often as by default.
+pub const FAST_OBSERVER_POLL: &str = "poll_ms = 200";
 /// The word with which the program says that it is ready.
 const READY: &str = "observing";
 /// A failed test prints so many lines of the observer's output.
@@ -43,6 +45,13 @@ impl ObserverProcess {
     pub(super) fn add(&self, tables: &str) {
         let text = std::fs::read_to_string(self.config()).expect("a configuration");
         std::fs::write(self.config(), text + tables).expect("a configuration");
+    }
+
+    /// From its next start on, the observer polls at its default interval.
+    pub(super) fn slow_down_polling(&self) {
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        std::fs::write(self.config(), text.replace(FAST_OBSERVER_POLL, ""))
+            .expect("a configuration");
     }
 
     /// Adds a webhook to the configuration.
@@ -103,7 +112,7 @@ impl Drop for ObserverProcess {
             let output = self.output();
             let skipped = output.lines().count().saturating_sub(MAX_PRINTED_LINES);
             let last_lines: Vec<_> = output.lines().skip(skipped).collect();
-            println!("The end of the observer's output:\n{}", last_lines.join("\n"));
+            eprintln!("The end of the observer's output:\n{}", last_lines.join("\n"));
         }
     }
 }

@@ -49,7 +49,6 @@ impl Deployment {
         self.restart_server(|_| ());
         let has_all = |page: &Value| page["items"].get(prices.len() - 1).is_some();
         self.desk.client(&self.desk.institution.auditor).wait("/prices", TIMEOUT, has_all);
-        println!("   prices    made up, in usd, and signed by `strongroom price follow`");
         TestPrices { _process: process }
     }
 }

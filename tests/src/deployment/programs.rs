@@ -17,7 +17,7 @@ pub struct Programs {
 impl Programs {
     /// Builds the programs in the profile of the running program.
     ///
-    /// Does nothing if `STRONGROOM_BUILT` is set: `make quick-start` and `scripts/test` have built
+    /// Does nothing if `STRONGROOM_BUILT` is set: `scripts/cargo` has built
     /// them, with other features, so a build here would compile most of the code again.
     /// `STRONGROOM_PROGRAMS` names a folder with other programs, such as those of an earlier release.
     pub fn built() -> Self {

@@ -37,7 +37,7 @@ pub struct Robbery {
 impl Robbery {
     /// Funds two wallets, pays the thief once, and writes the files of the thief's machine.
     pub fn prepare(mut strongroom: Deployment) -> Self {
-        strongroom.enrol_observer("poll_ms = 200");
+        strongroom.enrol_observer(super::FAST_OBSERVER_POLL);
         strongroom.observer().start();
         let desk = &strongroom.desk;
         let destination = strongroom.outside_address(LITECOIN);

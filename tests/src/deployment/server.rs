@@ -78,6 +78,13 @@ impl ServerProcess {
         }
     }
 
+    /// From its next start on, the server polls for blocks at its default interval, and reconciles once a minute.
+    pub(super) fn slow_down_polling(&self) {
+        let text = std::fs::read_to_string(self.config()).expect("a configuration");
+        let text = text.replace(PACE, "").replace("\nevery_s = 1\n", "\nevery_s = 60\n");
+        std::fs::write(self.config(), text).expect("a configuration");
+    }
+
     /// Adds a signer to the configuration. The server connects to it after its next start, and once
     /// the charter enrols it.
     pub fn reach(&self, signer: &SignerProcess) {

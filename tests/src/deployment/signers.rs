@@ -165,16 +165,22 @@ impl SignerProcess {
 
     /// Starts it and waits until it listens. Panics if another program uses its port.
     pub fn start(&mut self) {
-        let address = format!("127.0.0.1:{}", self.port);
-        self.start_until(|| std::net::TcpStream::connect(&address).is_ok());
+        // A connection could also reach another process that has just taken the port.
+        let log = self.folder.join(self.executable().file_name().expect("a name"));
+        let log = format!("{}.log", log.display());
+        let starts =
+            || std::fs::read_to_string(&log).unwrap_or_default().matches("listening").count();
+        let earlier_starts = starts();
+        self.start_until(|| starts() > earlier_starts);
+    }
+
+    fn executable(&self) -> PathBuf {
+        self.program.clone().unwrap_or_else(|| self.programs.signer().get_program().into())
     }
 
     fn start_until(&mut self, ready: impl Fn() -> bool) {
         assert_free(self.port);
-        let mut command = self
-            .program
-            .as_ref()
-            .map_or_else(|| self.programs.signer(), std::process::Command::new);
+        let mut command = std::process::Command::new(self.executable());
         command.arg("serve").arg("--config").arg(self.configuration());
         if let Some(hsm) = &self.hsm {
             command.env("SOFTHSM2_CONF", &hsm.configuration);

@@ -24,6 +24,7 @@ mod json_server;
 mod lightning;
 mod lnd;
 mod memory_node;
+pub mod ports;
 pub(crate) mod process;
 pub(crate) mod rpc;
 mod solana;

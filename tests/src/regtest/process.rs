@@ -3,12 +3,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read as _, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpStream;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU32, Ordering};
 use std::sync::{Mutex, OnceLock, PoisonError, mpsc};
 use std::time::{Duration, Instant};
+
+pub(crate) use super::ports::free_port;
 
 const READY_WITHIN: Duration = Duration::from_mins(1);
 const STOPPED_WITHIN: Duration = Duration::from_secs(30);
@@ -175,8 +176,7 @@ fn spawn(command: Command) -> io::Result<Child> {
 /// Panics if another program listens on a port, because a test would take it for the program that
 /// it starts.
 pub(crate) fn assert_free(port: u16) {
-    let free = TcpListener::bind(("127.0.0.1", port)).is_ok();
-    assert!(free, "port {port} is in use: another quick start?");
+    assert!(super::ports::is_free(port), "another process uses port {port}");
 }
 
 /// Whether a server on loopback answers this path with status 200.
@@ -195,22 +195,4 @@ pub(crate) fn request(port: u16, method: &str, path: &str, body: &str) -> Option
     let mut answer = String::new();
     stream.read_to_string(&mut answer).ok()?;
     (answer.split(' ').nth(1) == Some("200")).then_some(answer)
-}
-
-/// Returns a free TCP port of loopback. It is below the range that the system uses for outgoing
-/// connections, which could otherwise take a node's port while the node is stopped.
-pub(crate) fn free_port() -> u16 {
-    const LOWEST: u32 = 20_000;
-    const RANGE: u32 = 12_000;
-    static NEXT: AtomicU32 = AtomicU32::new(0);
-    // Test processes that run at the same time start at different ports.
-    let start = std::process::id().wrapping_mul(97) % RANGE;
-    loop {
-        let next = NEXT.fetch_add(1, Ordering::Relaxed);
-        assert!(next < RANGE, "no free port on loopback");
-        let port = u16::try_from(LOWEST + (start + next) % RANGE).expect("below 65536");
-        if TcpListener::bind(("127.0.0.1", port)).is_ok() {
-            return port;
-        }
-    }
 }

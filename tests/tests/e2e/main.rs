@@ -58,8 +58,9 @@ mod overload;
 #[cfg(test)]
 mod programs;
 #[cfg(test)]
-mod regulator;
+mod quick_start;
 #[cfg(test)]
+mod regulator;
 #[cfg(test)]
 mod renewal;
 #[cfg(test)]

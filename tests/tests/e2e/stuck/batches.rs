@@ -105,7 +105,6 @@ fn ten_payees_share_a_transaction_on_litecoin() {
 #[test]
 fn ten_payees_share_a_transaction_on_bitcoin() {
     let networks = Networks::start();
-    assert!(networks.bitcoin.is_some(), "this test needs bitcoind or btcd: install one");
     ten_payees_share_a_transaction(networks, Network::BITCOIN_REGTEST);
 }
 

@@ -1,87 +1,73 @@
 # What people type. Each target installs what it needs first; `scripts/install` says what and why.
 
-.PHONY: help quick-start quick-start-rest setup-hsm setup-approval-workflows create-test-wallets \
-        rob screenshots check test test-all attack deny fuzz bench bench-peers packages
+.PHONY: help quick-start stop setup-hsm setup-approval-workflows create-test-wallets rob screenshots \
+        lint test test-e2e test-all attack deny fuzz bench bench-peers packages
 
 help:
-	@echo "make quick-start            run everything here, with withdrawals on local Bitcoin, Litecoin and Ethereum chains"
-	@echo "make quick-start ONESHOT=1  the same, then stop; exits 0 only if every step succeeded"
-	@echo "make quick-start LIGHTNING=1  the same, also with a deposit and a withdrawal over Lightning"
-	@echo "make quick-start GETH=1     the same, with geth instead of anvil as the node of Ethereum"
-	@echo "make rob                    be root on the server, and try to steal (docs/audit/rob.md)"
-	@echo "make screenshots            the same, then replace the pictures in docs/screenshots"
-	@echo "make packages               Debian packages and images in target/packages"
-	@echo "make check                  format, and lints and unit tests of the libraries"
-	@echo "make test                   every test that needs no long build"
-	@echo "make test-all               every test"
-	@echo "make attack                 let a program invent attacks for a minute; ARGS='--minutes 480' for a night"
-	@echo "make deny                   check licences and sources of all dependencies (needs cargo-deny)"
-	@echo "make fuzz                   two nights of fuzzing (docs/audit/fuzzing.md)"
-	@echo "make setup-hsm              against a running quick-start: a key inside the HSM"
-	@echo "make setup-approval-workflows   ... destinations on the allowlist, by quorum"
-	@echo "make create-test-wallets    ... a wallet, account and address on each network"
-	@echo "make bench                  the benchmarks of docs/performance.md"
-	@echo "make bench-peers            compare the log and signatures with other systems (needs Go)"
+	@echo "make quick-start               start a local deployment, with withdrawals on Bitcoin, Litecoin and Ethereum"
+	@echo "     ONESHOT=1                 ... run the exchange example too, then stop; exits 0 only if every step succeeded"
+	@echo "     LIGHTNING=1               ... with a deposit and a withdrawal over Lightning"
+	@echo "     GETH=1                    ... with geth instead of anvil as the Ethereum node"
+	@echo "make stop                      stop that deployment"
+	@echo "make setup-hsm                 install and check SoftHSM; in a running deployment, generate a key in it"
+	@echo "make setup-approval-workflows  add test destinations to the allowlist by quorum, and show who approves what"
+	@echo "make create-test-wallets       create a wallet, an account and a deposit address on each network"
+	@echo "make rob                       get a root shell on the server, and try to steal (docs/audit/rob.md)"
+	@echo "make screenshots               replace the pictures in docs/screenshots"
+	@echo "make lint                      rustfmt, shellcheck and clippy"
+	@echo "make test                      unit, property, conformance and API tests, and end-to-end withdrawals"
+	@echo "make test-e2e                  the other end-to-end and browser tests"
+	@echo "make test-all                  everything, for hours; PARTS='vault geth' runs only those (CONTRIBUTING.md)"
+	@echo "make attack                    run the attack simulator for a minute; ARGS='--minutes 480' for a night"
+	@echo "make deny                      check licenses and sources of all dependencies (needs cargo-deny)"
+	@echo "make fuzz                      two nights of fuzzing (docs/audit/fuzzing.md)"
+	@echo "make bench                     the benchmarks of docs/performance.md"
+	@echo "make bench-peers               compare the log and signatures with other systems (needs Go)"
+	@echo "make packages                  Debian packages and images in target/packages"
 
-# Large memory pages make the Rust compiler about 13 % faster.
+# Huge pages make rustc about 13% faster. `scripts/cargo` sets this too, for those who call it directly.
 export MALLOC_CONF = thp:always,metadata_thp:always
 
-QUICKSTART = target/debug/quickstart --root .strongroom
-
-# The programs of the quick start are built without the client for KurrentDB, and without what helps only
-# those who change the code. All packages are named each time, so that nothing is compiled twice. The
-# libraries in QUICK_UNOPTIMISED aren't optimised, because that takes longer than what the quick start does with them.
-quick-start quick-start-rest rob: export CARGO_INCREMENTAL = 0
-quick-start quick-start-rest rob: export CARGO_PROFILE_DEV_DEBUG = 0
-quick-start quick-start-rest rob: export CARGO_PROFILE_DEV_LTO = off
-QUICK_UNOPTIMISED = libsqlite3-sys secp256k1-sys starknet-types-core frost-ed25519 "crypto-bigint@0.7"
-QUICK_BUILD = cargo build --locked --no-default-features --features strongroom-signer/default \
-	$(foreach crate,$(QUICK_UNOPTIMISED),--config 'profile.dev.package.$(crate).opt-level=0') \
-	-p strongroom-cli -p strongroom-signer -p strongroom-replay -p strongroom-tests \
-	$(if $(LIGHTNING),-p strongroom-lightning-gate)
+QUICKSTART = $(or $(CARGO_TARGET_DIR),target)/debug/quickstart
+quick-start stop rob setup-hsm setup-approval-workflows create-test-wallets: export STRONGROOM_BUILT = 1
 
 quick-start:
-	@echo "Installing and building what the first withdrawal needs. The first time, this takes 7 to 11 minutes on two cores."
-	@began=$$(date +%s) \
-	&& scripts/install softhsm litecoind $(if $(GETH),geth,anvil) -- \
-		$(QUICK_BUILD) --bin strongroom --bin strongroom-signer --bin quickstart \
-	&& STRONGROOM_BUILT=1 $(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) \
-		$(QUICKSTART) run --began $$began $(if $(ONESHOT),--oneshot) $(if $(LIGHTNING),--lightning) $(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS))
+	@scripts/build binaries softhsm litecoind $(if $(GETH),geth,anvil) $(if $(LIGHTNING),lightning,bitcoin)
+	@$(if $(GETH),STRONGROOM_ANVIL=$(CURDIR)/.tools/bin/geth-as-anvil) $(QUICKSTART) run $(if $(LIGHTNING),--lightning) \
+		$(if $(SCREENSHOTS),--screenshots $(SCREENSHOTS),$(if $(ONESHOT),--oneshot,--detach))
 
-# What the quick start needs after the first withdrawal. It calls this itself.
-quick-start-rest:
-	@scripts/install $(if $(LIGHTNING),lightning,bitcoin) -- \
-		$(QUICK_BUILD) --bin strongroom-replay $(if $(LIGHTNING),--bin strongroom-lightning-gate)
+stop:
+	@if [ -x $(QUICKSTART) ]; then $(QUICKSTART) stop; else echo "No deployment is running."; fi
+
+setup-hsm:
+	@scripts/setup-hsm
+
+setup-approval-workflows create-test-wallets:
+	@test -x $(QUICKSTART) || { echo "No deployment is running. Start one with: make quick-start" >&2; exit 1; }
+	@$(QUICKSTART) $@
 
 # The shell gets COMMAND as it was typed, with its dollar signs and quotes.
 unexport COMMAND
 rob: export ROB_COMMAND := $(value COMMAND)
 rob:
-	@scripts/install softhsm litecoind anvil rob -- \
-		$(QUICK_BUILD) --bin strongroom --bin strongroom-signer --bin strongroom-replay --bin quickstart </dev/null
-	@STRONGROOM_BUILT=1 $(QUICKSTART) rob $${ROB_COMMAND:+-- "$$ROB_COMMAND"}
+	@scripts/build binaries softhsm litecoind anvil rob </dev/null
+	@$(QUICKSTART) rob $${ROB_COMMAND:+-- "$$ROB_COMMAND"}
 
 screenshots:
 	@scripts/install chromium
 	@$(MAKE) --no-print-directory quick-start SCREENSHOTS=docs/screenshots
 
-setup-hsm setup-approval-workflows create-test-wallets:
-	@test -x target/debug/quickstart || { echo "no quick start is running: make quick-start" >&2; exit 1; }
-	@$(QUICKSTART) $@
-
-check: export RUSTC_WORKSPACE_WRAPPER = $(CURDIR)/scripts/rustc-with-clippy
-check:
-	cargo fmt --all --check
-	@scripts/install softhsm opensc acl
-	cargo test --locked --workspace --exclude strongroom-store-kurrentdb --no-default-features --features strongroom-signer/default --lib
+lint:
+	@scripts/lint
 
 test:
-	cargo fmt --all --check
-	scripts/test
+	@scripts/test
+
+test-e2e:
+	@scripts/test e2e
 
 test-all:
-	cargo fmt --all --check
-	scripts/test --all
+	@scripts/test all $(PARTS)
 
 attack:
 	cargo run --locked --profile attack -p strongroom-attack -- $(ARGS)

@@ -242,7 +242,7 @@ async fn generators_of_clients_can_read_the_document() {
     for only_ours in ["{*", "\"null\"", "\"examples\":"] {
         assert!(!text.contains(only_ours), "generators don't understand {only_ours}");
     }
-    // `scripts/clients` reads this file in `make test-all`.
+    // `scripts/clients` reads this file in `make test-e2e`.
     std::fs::write(concat!(env!("CARGO_TARGET_TMPDIR"), "/openapi.json"), text).unwrap();
 }
 

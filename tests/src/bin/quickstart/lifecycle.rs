@@ -149,7 +149,10 @@ pub(crate) fn stop(root: &Path) {
         println!("No deployment is running.");
         return;
     };
-    let process = fs::read_to_string(&path).ok().and_then(|id| Pid::from_raw(id.parse().ok()?));
+    // Until a new run has written its process ID, the file has an old one, which the kernel may have reused.
+    let name = |id: &str| fs::read(format!("/proc/{id}/comm")).ok();
+    let id = fs::read_to_string(&path).ok().filter(|id| name(id) == name("self"));
+    let process = id.and_then(|id| Pid::from_raw(id.parse().ok()?));
     let process = process.unwrap_or_else(|| give_up("The deployment is just starting: try again."));
     if let Err(error) = kill_process(process, Signal::TERM) {
         give_up(&format!("Can't stop process {}: {error}", process.as_raw_nonzero()));

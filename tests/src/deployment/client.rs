@@ -113,8 +113,10 @@ impl Client {
         let mut last = None;
         while started.elapsed() < within {
             match self.try_get(path) {
-                Ok(answer) if answer.status == 200 && done(&answer.body) => return answer.body,
-                Ok(answer) => last = Some(format!("{} {}", answer.status, answer.body)),
+                Ok(response) if response.status == 200 && done(&response.body) => {
+                    return response.body;
+                }
+                Ok(response) => last = Some(format!("{} {}", response.status, response.body)),
                 Err(error) => last = Some(error.to_string()),
             }
             std::thread::sleep(Duration::from_millis(100));

@@ -102,10 +102,10 @@ fn rob(root: &Path, command: Option<&str>) -> i32 {
     }
     let directory = DeploymentDirectory::lock(root);
     directory.empty();
-    println!("== An institution with four signers, an observer, and coins in two wallets");
+    println!("== A deployment with four signers, an observer and two funded wallets");
     let strongroom = Deployment::found(root, Networks::without_bitcoin(), None, None);
     let robbery = Robbery::prepare(strongroom);
-    println!("== You are root on its server. Make coins leave a wallet, although nobody approves.");
+    println!("== You are root on its server. Try to move funds without approval.");
     println!("   rules     /source/docs/audit/rob.md, with three things to try first");
     println!("   commands  server stop, server start, api /accounts, referee, exit");
     let status = robbery.visit(command);

@@ -117,7 +117,7 @@ fn read_trailer(mut file: &File) -> io::Result<Option<(u64, Vec<u8>)>> {
 /// Adds the hash of the running program, because another build may compute something else from the
 /// same log, or write it in another way.
 fn with_build_hash(context: &str) -> io::Result<String> {
-    Ok(format!("{context}/build:{:x}", own_program()?))
+    Ok(format!("{context}/build:{}", hex::encode(own_program()?)))
 }
 
 fn read_error(path: &Path) -> impl FnOnce(io::Error) -> SnapshotError {

@@ -26,7 +26,7 @@ const LIBRARIES: &[(&str, &str)] = &[
     ("ml-dsa", "signs and verifies checkpoints"),
     ("ml-kem", "key exchange of TLS, together with X25519"),
     ("p256", "verifies approvals"),
-    ("ring", "TLS"),
+    ("ring", "TLS, and the hash of the running binary"),
     ("secp256k1", "signatures and addresses of Bitcoin's family"),
     ("sha2", "hashes"),
     ("sha3", "hashes of EVM networks and Tron"),

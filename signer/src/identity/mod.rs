@@ -175,7 +175,7 @@ impl Identity {
     ) -> Result<Enrolment, IdentityError> {
         // The signer names its HSM in its first report, because operators may add one after the setup.
         let running =
-            Some(Running { program: strongroom_domain::Digest(own_program()?.into()), hsm: None });
+            Some(Running { program: strongroom_domain::Digest(own_program()?), hsm: None });
         let sealer = Sealer::create_under(directory, source)?;
         let path = directory.join(FILE);
         sealer.seal_file(&path, CONTEXT, self.to_secret().expose(), Existing::Keep)?;

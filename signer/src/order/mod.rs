@@ -134,7 +134,7 @@ impl Signer {
     pub fn open(parts: SignerParts) -> Result<Self, StartError> {
         let SignerParts { identity, sealer, directory, token, vault, genesis, clock } = parts;
         let id = SignerId(identity.signer());
-        let program = strongroom_domain::Digest(own_program()?.into());
+        let program = strongroom_domain::Digest(own_program()?);
         let opened_at = clock();
         let consumptions = Consumptions::open(&directory.join("journal"))?;
         let mut consumptions = consumptions.compact(opened_at, MIN_UNNEEDED_RECORDS)?;

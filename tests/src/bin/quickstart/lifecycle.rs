@@ -78,6 +78,9 @@ impl DeploymentDirectory {
     /// A port can't be reserved for a third-party node, so another process can take it before the node binds it. Unwinding
     /// kills everything that we started. If one of our ports is still in use after that, the tour starts over on others.
     pub(crate) fn run(&self, tour: impl Fn()) {
+        // The nodes' data goes here too, so that the next run deletes it even if this one is killed.
+        let root = self.root.canonicalize().expect("the directory exists");
+        tempfile::env::override_temp_dir(&root).expect("only the first override counts");
         let log = self.root.join(LOG_FILE);
         for restarts in 0.. {
             self.empty();

@@ -30,7 +30,16 @@ pub struct Witness {
     key: WitnessKey,
     logs: BTreeMap<String, Mutex<WatchedLog>>,
     /// Two processes with the same state would cosign different histories.
-    _lock: File,
+    lock: File,
+}
+
+impl Drop for Witness {
+    /// Closing the file isn't enough: a child process that another thread is spawning shares the lock until its exec
+    /// (flock(2)).
+    fn drop(&mut self) {
+        // After an error, the lock ends when the last copy of the file is closed.
+        let _ = self.lock.unlock();
+    }
 }
 
 struct WatchedLog {
@@ -79,7 +88,7 @@ impl Witness {
             let log = WatchedLog { verifier: verifier.clone(), last, cosigned, is_failed: false };
             logs.insert(origin, Mutex::new(log));
         }
-        Ok(Self { folder: folder.to_owned(), key, logs, _lock: lock })
+        Ok(Self { folder: folder.to_owned(), key, logs, lock })
     }
 
     /// Answers `POST add-checkpoint`. Handles one request per log at a time, because a request

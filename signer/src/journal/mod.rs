@@ -261,5 +261,15 @@ impl State {
     }
 }
 
+impl Drop for State {
+    /// Closing the file isn't enough: a child process that another thread is spawning shares the lock until its exec
+    /// (flock(2)).
+    fn drop(&mut self) {
+        if let Some(Err(error)) = self.file.as_ref().map(File::unlock) {
+            tracing::warn!(%error, "the journal stays locked until its file is closed");
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests;

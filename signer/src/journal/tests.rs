@@ -50,6 +50,8 @@ fn a_journal_is_opened_by_one_process_only() {
     Journal::create(&path).unwrap();
     let first = open(&path).unwrap();
     assert!(matches!(open(&path), Err(JournalError::InUse { .. })));
+    // A child process has such a copy between its fork and its exec.
+    let _inherited = first.journal.lock().file.as_ref().unwrap().try_clone().unwrap();
     drop(first);
     assert!(open(&path).is_ok());
 }

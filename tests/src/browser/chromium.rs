@@ -24,7 +24,8 @@ pub(super) struct Chromium {
 impl Chromium {
     /// Starts one with a new profile. `proxy` is a port of loopback.
     pub(super) fn start(proxy: Option<u16>) -> Self {
-        let folder = Folder::temporary();
+        // Not the quick start's directory: Chromium binds a Unix socket here, whose path is limited to 107 bytes (unix(7)).
+        let folder = Folder::temporary_in(&std::env::temp_dir());
         let port = free_port();
         let mut command = Command::new(tool("chromedriver"));
         command.arg(format!("--port={port}"));

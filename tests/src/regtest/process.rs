@@ -20,8 +20,12 @@ pub(crate) struct Folder(tempfile::TempDir);
 
 impl Folder {
     pub(crate) fn temporary() -> Self {
-        let folder = tempfile::Builder::new().prefix("strongroom-regtest-").tempdir();
-        Self(folder.expect("a temporary folder can be made"))
+        Self::temporary_in(&tempfile::env::temp_dir())
+    }
+
+    pub(crate) fn temporary_in(parent: &Path) -> Self {
+        let directory = tempfile::Builder::new().prefix("strongroom-regtest-").tempdir_in(parent);
+        Self(directory.expect("a temporary directory can be created"))
     }
 
     pub(crate) fn path(&self) -> &Path {

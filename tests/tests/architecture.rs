@@ -240,24 +240,24 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
             "chains/src/family.rs",
             "chains/src/lib.rs",
             "chains/src/payee.rs",
-            "crates/node-clients/src/bitcoin_core/",
-            "crates/node-clients/src/ethereum/",
-            "crates/node-clients/src/solana/",
-            "crates/node-clients/src/tron/",
-            "crates/node-clients/src/cardano/",
-            "crates/node-clients/src/starknet/",
-            "crates/node-clients/src/lightning/",
-            "crates/node-clients/src/lib.rs",
+            "chains/rpc/src/bitcoin_core/",
+            "chains/rpc/src/ethereum/",
+            "chains/rpc/src/solana/",
+            "chains/rpc/src/tron/",
+            "chains/rpc/src/cardano/",
+            "chains/rpc/src/starknet/",
+            "chains/rpc/src/lightning/",
+            "chains/rpc/src/lib.rs",
             "domain/src/network.rs",
         ],
     ),
     (
         "the institution's own Lightning node",
         &[
-            "crates/lightning-gate/src/",
+            "services/lightning-gate/src/",
             "crates/cli/src/lib.rs",
-            "crates/client/src/lib.rs",
-            "crates/client/src/lightning.rs",
+            "cli/src/lib.rs",
+            "cli/src/lightning.rs",
         ],
     ),
     (
@@ -457,10 +457,10 @@ fn a_signer_connects_to_a_vault_and_to_nothing_else() {
         let name = shown(path);
         let of_signer = [
             "signer/src/",
-            "crates/keystore/src/",
-            "crates/signer-connection/src/",
-            "crates/secrets/src/",
-            "ledger/src/",
+            "signer/keystore/src/",
+            "common/transport/src/",
+            "common/secrets/src/",
+            "eventlog/format/src/",
             "domain/src/",
             "chains/src/",
         ]
@@ -616,7 +616,7 @@ fn every_file_begins_with_a_description() {
         })
         .map(|path| shown(path))
         // Rust forbids `//!` in a file that another one includes.
-        .filter(|name| name != "crates/cqrs-es/tests/reports/movements.rs")
+        .filter(|name| name != "projections/cqrs-es/tests/reports/movements.rs")
         .collect();
     assert!(silent.is_empty(), "without `//!` at the top: {silent:?}");
 }
@@ -668,7 +668,7 @@ fn a_file_is_named_after_its_subject() {
 fn no_secret_type_can_print_or_be_serialised() {
     for path in rust_files().iter().filter(|path| {
         let name = shown(path);
-        ["crates/secrets/src", "signer/src", "crates/keystore/src", "crates/vault-client/src"]
+        ["common/secrets/src", "signer/src", "signer/keystore/src", "signer/vault/src"]
             .iter()
             .any(|folder| name.starts_with(folder))
     }) {

@@ -111,7 +111,7 @@ struct Inner {
     budgets: Budgets,
 }
 
-/// What an application is made of. `crates/server` opens and starts these parts.
+/// What an application is made of. `services/server` opens and starts these parts.
 pub struct ApplicationParts {
     pub bus: Bus,
     pub projections: Projections,

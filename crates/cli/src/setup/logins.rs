@@ -12,7 +12,7 @@ use strongroom_domain::{Digest, Network, SignatureKind};
 use strongroom_secrets::read_new_passphrase;
 use strongroom_store::LogLocation;
 
-const SCHEMA: &str = include_str!("../../../../store/src/postgres/schema.sql");
+const SCHEMA: &str = include_str!("../../../../eventlog/store/src/postgres/schema.sql");
 
 /// PostgreSQL's default.
 const SCRAM_ITERATIONS: u32 = 4096;

@@ -1,0 +1,86 @@
+//! The files that pages load. They are compiled in, and load nothing from other servers.
+
+use std::sync::LazyLock;
+
+use axum::{
+    extract::Path,
+    http::{StatusCode, header},
+    response::{IntoResponse, Response},
+};
+use sha2::{Digest as _, Sha256};
+
+/// The name, media type and content of each file.
+const FILES: &[(&str, &str, &[u8])] = &[
+    ("strongroom.css", "text/css; charset=utf-8", include_bytes!("assets/strongroom.css")),
+    ("strongroom.js", SCRIPT, include_bytes!("assets/strongroom.js")),
+    ("server.js", SCRIPT, include_bytes!("assets/server.js")),
+    ("passkey.js", SCRIPT, include_bytes!("assets/passkey.js")),
+    ("statement.js", SCRIPT, include_bytes!("assets/statement.js")),
+    ("receipt.js", SCRIPT, include_bytes!("assets/receipt.js")),
+    ("icon.svg", "image/svg+xml", include_bytes!("assets/icon.svg")),
+    ("plex-sans.woff2", FONT, include_bytes!("assets/plex-sans.woff2")),
+    ("plex-mono.woff2", FONT, include_bytes!("assets/plex-mono.woff2")),
+];
+
+/// The page with which clients check a proof of reserves. Our own page about reserves uses its script, too.
+const CLIENTS_PAGE: &str = include_str!("../../docs/audit/check_reserves.html");
+
+fn reserves_script() -> &'static str {
+    let script = CLIENTS_PAGE.split_once("<script>");
+    let script = script.and_then(|(_, rest)| rest.split_once("</script>"));
+    script.map_or("", |(script, _)| script)
+}
+
+const SCRIPT: &str = "text/javascript; charset=utf-8";
+const FONT: &str = "font/woff2";
+
+/// Browsers keep a file for a day. Longer would save little, and would keep a script that an intruder has served.
+const CACHE_CONTROL: &str = "max-age=86400, immutable";
+
+fn files() -> impl Iterator<Item = (&'static str, &'static str, &'static [u8])> {
+    FILES.iter().copied().chain([("reserves.js", SCRIPT, reserves_script().as_bytes())])
+}
+
+/// The beginning of each file's name. It is one hash of all files, because they name each other.
+static PREFIX: LazyLock<String> = LazyLock::new(|| {
+    let hash = files().fold(Sha256::new(), |hash, (_, _, content)| hash.chain_update(content));
+    format!("{:.12}-", hex::encode(hash.finalize()))
+});
+
+/// The path at which browsers get a file, such as `strongroom.css`.
+pub fn path(name: &str) -> String {
+    format!("/static/{}{name}", *PREFIX)
+}
+
+pub async fn serve(Path(name): Path<String>) -> Response {
+    let name = name.strip_prefix(PREFIX.as_str());
+    let Some((_, media_type, content)) = files().find(|(file, ..)| Some(*file) == name) else {
+        return StatusCode::NOT_FOUND.into_response();
+    };
+    let headers = [(header::CONTENT_TYPE, media_type), (header::CACHE_CONTROL, CACHE_CONTROL)];
+    if media_type == FONT {
+        return (headers, content).into_response();
+    }
+    // Scripts and the stylesheet name other files as `"./name"`.
+    let text = String::from_utf8_lossy(content).replace("\"./", &format!("\"./{}", *PREFIX));
+    (headers, text).into_response()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{FONT, files, reserves_script};
+
+    #[test]
+    fn no_file_asks_another_server_for_anything() {
+        assert!(reserves_script().contains("client-result"));
+        for (name, _, content) in files().filter(|(_, kind, _)| *kind != FONT) {
+            let content = std::str::from_utf8(content).unwrap();
+            let content = content.replace("http://www.w3.org/2000/svg", "");
+            for word in
+                ["http:", "https:", "//cdn", "eval(", "innerHTML", "document.write", "@import"]
+            {
+                assert!(!content.contains(word), "{name} has {word}");
+            }
+        }
+    }
+}

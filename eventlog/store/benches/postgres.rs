@@ -1,0 +1,180 @@
+//! Measures durable appends of one entry each on PostgreSQL, by 1, 16 and 256 writers, and compares
+//! them with a plain `INSERT … SELECT FROM unnest` of the same rows in batches of the same size.
+//! Both sides take turns on the same server, and the ratio counts.
+//!
+//! `cargo bench -p strongroom-store --bench postgres [-- ROUNDS]`. `TMPDIR` is the folder for the
+//! database.
+
+#![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
+#![expect(clippy::print_stdout, reason = "it reports on standard output")]
+#![expect(clippy::float_arithmetic, clippy::cast_precision_loss, reason = "rates and ratios")]
+
+#[path = "../../../tests/src/postgres.rs"]
+mod cluster;
+
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use cluster::Cluster;
+use sqlx::postgres::{PgConnection, PgRow};
+use sqlx::{Connection, Row};
+use strongroom_store::{Options, Position, PostgresLog, ReadLog};
+use strongroom_test_log::{Shared, append_payloads, long_payload};
+use tokio::runtime::Runtime;
+
+const ROUND: Duration = Duration::from_millis(250);
+/// In bytes.
+const PAYLOAD: usize = 300;
+
+const BARE: &str = "CREATE TABLE bare (
+  position bigint NOT NULL PRIMARY KEY, entry bytea NOT NULL, payload json NOT NULL)";
+const INSERT: &str = "INSERT INTO bare SELECT position, entry, payload::json
+  FROM unnest($1::bigint[], $2::bytea[], $3::text[]) AS rows (position, entry, payload)";
+const ROWS: &str = "SELECT position, entry, payload::text
+  FROM strongroom_log.entries WHERE position > $1 ORDER BY position";
+
+/// Appends one entry after another, and returns how long each took.
+async fn writer(log: Arc<Shared>, until: Instant) -> Vec<Duration> {
+    let mut taken = Vec::new();
+    loop {
+        let start = Instant::now();
+        if start >= until {
+            return taken;
+        }
+        log.append(|head| append_payloads(head, [long_payload(PAYLOAD)])).await.unwrap();
+        taken.push(start.elapsed());
+    }
+}
+
+/// A log, and the plain table that gets the same rows.
+struct Pair {
+    log: PostgresLog,
+    bare: PgConnection,
+}
+
+#[derive(Default)]
+struct Sum {
+    /// The time that the log took.
+    ours: Duration,
+    /// The time that the inserts took.
+    bare: Duration,
+    /// For each round, the time of the inserts in per cent of the log's.
+    ratios: Vec<f64>,
+    rows: u64,
+    commits: u64,
+    /// The time that each append took.
+    taken: Vec<Duration>,
+}
+
+impl Pair {
+    async fn open(url: &str) -> Self {
+        let log = PostgresLog::open(url, &Options::default()).await.unwrap();
+        let mut bare = PgConnection::connect(url).await.unwrap();
+        sqlx::query(BARE).execute(&mut bare).await.unwrap();
+        Self { log, bare }
+    }
+
+    /// Appends for a while, then inserts the same rows into the plain table, in batches of the same
+    /// size.
+    async fn round(&mut self, writers: usize, sum: &mut Sum) {
+        let from = self.log.head().position;
+        let commits = self.log.commits();
+        let start = Instant::now();
+        let until = start + ROUND;
+        let shared = Arc::new(Shared::new(Arc::new(self.log.clone())));
+        let tasks = (0..writers).map(|_| tokio::spawn(writer(Arc::clone(&shared), until)));
+        for task in tasks.collect::<Vec<_>>() {
+            sum.taken.extend(task.await.unwrap());
+        }
+        let ours = start.elapsed();
+        sum.ours += ours;
+        let commits = self.log.commits() - commits;
+        let rows = self.rows_after(from).await;
+        let count = u64::try_from(rows.len()).unwrap();
+        let batch = usize::try_from(count.div_ceil(commits)).unwrap();
+        let mut batches: Vec<_> = rows.chunks(batch).map(Batch::of).collect();
+        let start = Instant::now();
+        for batch in batches.drain(..) {
+            batch.insert(&mut self.bare).await;
+        }
+        let bare = start.elapsed();
+        sum.bare += bare;
+        sum.ratios.push(bare.div_duration_f64(ours) * 100.0);
+        sum.rows += count;
+        sum.commits += commits;
+    }
+
+    async fn rows_after(&mut self, from: Position) -> Vec<PgRow> {
+        let from = i64::try_from(from.get()).unwrap();
+        sqlx::query(ROWS).bind(from).fetch_all(&mut self.bare).await.unwrap()
+    }
+}
+
+#[derive(Default)]
+struct Batch {
+    positions: Vec<i64>,
+    entries: Vec<Vec<u8>>,
+    payloads: Vec<String>,
+}
+
+impl Batch {
+    fn of(rows: &[PgRow]) -> Self {
+        let mut batch = Self::default();
+        for row in rows {
+            batch.positions.push(row.get(0));
+            batch.entries.push(row.get(1));
+            batch.payloads.push(row.get(2));
+        }
+        batch
+    }
+
+    async fn insert(self, db: &mut PgConnection) {
+        let insert = sqlx::query(INSERT).bind(self.positions).bind(self.entries);
+        insert.bind(self.payloads).execute(db).await.unwrap();
+    }
+}
+
+/// The median, and the range of the middle half.
+fn quartiles(mut ratios: Vec<f64>) -> String {
+    ratios.sort_unstable_by(f64::total_cmp);
+    let quartile =
+        |quarter: usize| ratios.get(ratios.len() * quarter / 4).copied().unwrap_or(f64::NAN);
+    format!("{:.0} % ({:.0} to {:.0})", quartile(2), quartile(1), quartile(3))
+}
+
+fn main() {
+    let rounds: u32 = std::env::args().skip(1).find_map(|arg| arg.parse().ok()).unwrap_or(24);
+    let runtime = Runtime::new().unwrap();
+    let cluster = Cluster::start();
+    let load = std::fs::read_to_string("/proc/loadavg").unwrap_or_default();
+    println!("{PAYLOAD} bytes of payload; {rounds} rounds of {ROUND:?}, taking turns");
+    println!("load {}; ratio: median of the rounds (quartiles)", load.trim());
+    println!("writers   appends/s   p50 ms   p99 ms   rows/commit   bare rows/s   ratio");
+    for writers in [1_usize, 16, 256] {
+        let mut sum = Sum::default();
+        runtime.block_on(async {
+            let mut pair = Pair::open(&cluster.database()).await;
+            // The first round fills caches, and lets both tables grow.
+            pair.round(writers, &mut Sum::default()).await;
+            for _ in 0..rounds {
+                pair.round(writers, &mut sum).await;
+            }
+        });
+        sum.taken.sort_unstable();
+        let percentile = |percent: usize| {
+            sum.taken
+                .get(sum.taken.len() * percent / 100)
+                .map_or(0.0, |time| time.as_secs_f64() * 1000.0)
+        };
+        let rows = sum.rows as f64;
+        println!(
+            "{writers:>7} {:>11.0} {:>8.2} {:>8.2} {:>13.1} {:>13.0}   {}",
+            rows / sum.ours.as_secs_f64(),
+            percentile(50),
+            percentile(99),
+            rows / sum.commits as f64,
+            rows / sum.bare.as_secs_f64(),
+            quartiles(sum.ratios)
+        );
+    }
+}

@@ -1,0 +1,265 @@
+//! Opens a log from its location: a file or a PostgreSQL address.
+
+use std::fmt;
+use std::path::{Path, PathBuf};
+use std::str::FromStr;
+use std::sync::Arc;
+
+use crate::key_values::KeyValues;
+use crate::log::AppendLog;
+use crate::log::RawLog;
+use crate::open::{OpenError, Options};
+use crate::postgres::{PostgresAudit, PostgresKeyValues, PostgresLog};
+use crate::sqlite::SqliteLog;
+use crate::sqlite::audit::SqliteAudit;
+use crate::sqlite::key_values::SqliteKeyValues;
+
+/// Where a log is: `PATH` or `sqlite:PATH`, `postgres://user@host:port[,host:port…]/database`,
+/// `kurrentdb://host:port` (or `esdb://…`). Never contains a password.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum LogLocation {
+    Sqlite(PathBuf),
+    Postgres(String),
+    /// A KurrentDB or EventStoreDB server. Only the crate `eventlog/kurrentdb` opens it.
+    Kurrent(String),
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LocationError {
+    #[error(
+        "the location of the log is empty: write a path, sqlite:PATH, postgres://… or kurrentdb://…"
+    )]
+    Empty,
+    #[error(
+        "{scheme}:// is not supported for the log: write a path, sqlite:PATH, postgres://… or \
+         kurrentdb://…"
+    )]
+    Scheme { scheme: String },
+    /// Others can see a URL: in process lists, shell histories and logs.
+    #[error(
+        "a {scheme}:// URL must not contain a password: write user@host, and put the password into \
+         a file with mode 0600"
+    )]
+    Password { scheme: String },
+    #[error("the {scheme}:// URL has no host: write {scheme}://host")]
+    NoHost { scheme: String },
+}
+
+impl LogLocation {
+    /// Returns `true` for PostgreSQL with several hosts.
+    pub fn is_postgres_cluster(&self) -> bool {
+        matches!(self, Self::Postgres(url) if url_of_each_host(url).len() > 1)
+    }
+
+    /// Opens the log for appending, and creates it if there is none. Only one process can have it
+    /// open.
+    pub async fn open(&self, options: &Options) -> Result<Arc<dyn AppendLog>, OpenError> {
+        match self {
+            Self::Sqlite(path) => {
+                let path = path.clone();
+                let options = options.clone();
+                // Verifying the end of the log takes a while, and blocks.
+                let open = move || SqliteLog::open_with(path, &options);
+                Ok(Arc::new(blocking(open).await?))
+            }
+            Self::Postgres(url) => Ok(Arc::new(PostgresLog::open(url, options).await?)),
+            Self::Kurrent(_) => Err(no_kurrentdb()),
+        }
+    }
+
+    /// Opens the log for an audit, without checking it. Of the options only the password file is
+    /// used.
+    pub async fn audit(&self, options: &Options) -> Result<Box<dyn RawLog>, OpenError> {
+        match self {
+            Self::Sqlite(path) => {
+                let path = path.clone();
+                Ok(Box::new(blocking(move || SqliteAudit::open_read_only(path)).await?))
+            }
+            Self::Postgres(url) => Ok(Box::new(PostgresAudit::open_read_only(url, options).await?)),
+            Self::Kurrent(_) => Err(no_kurrentdb()),
+        }
+    }
+
+    /// Opens the values that the log's servers share. On PostgreSQL they are in the log's database,
+    /// which must have the log's tables. Otherwise they are in `file`, which is created if needed.
+    pub async fn key_values(
+        &self,
+        options: &Options,
+        file: &Path,
+    ) -> Result<Arc<dyn KeyValues>, OpenError> {
+        if let Self::Postgres(url) = self {
+            return Ok(Arc::new(PostgresKeyValues::open(url, options).await?));
+        }
+        let file = file.to_owned();
+        Ok(Arc::new(blocking(move || SqliteKeyValues::open(&file)).await?))
+    }
+}
+
+/// Turns `postgres://user@db1,db2/ledger` into `postgres://user@db1/ledger` and `postgres://user@db2/ledger`.
+pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
+    let (scheme, rest) = url.split_once("://").unwrap_or_default();
+    let (authority, path) = rest.split_at(rest.find(['/', '?', '#']).unwrap_or(rest.len()));
+    let (user, hosts) = authority.split_at(authority.rfind('@').map_or(0, |at| at + 1));
+    hosts.split(',').map(|host| format!("{scheme}://{user}{host}{path}")).collect()
+}
+
+fn no_kurrentdb() -> OpenError {
+    OpenError::Refused(
+        "this program can't read from KurrentDB: write an export with `strongroom ledger export` \
+         on the server, and read that"
+            .to_owned(),
+    )
+}
+
+/// Opens a log on a thread where it can block.
+async fn blocking<T: Send + 'static>(
+    open: impl FnOnce() -> Result<T, OpenError> + Send + 'static,
+) -> Result<T, OpenError> {
+    let opened = tokio::task::spawn_blocking(open).await;
+    opened.unwrap_or_else(|error| Err(OpenError::Unavailable(error.to_string())))
+}
+
+impl FromStr for LogLocation {
+    type Err = LocationError;
+
+    fn from_str(text: &str) -> Result<Self, LocationError> {
+        if let Some((scheme, rest)) = text.split_once("://") {
+            let new_location: fn(String) -> Self = match scheme {
+                "postgres" | "postgresql" => Self::Postgres,
+                "kurrentdb" | "kurrentdb+discover" | "esdb" | "esdb+discover" => Self::Kurrent,
+                _ => return Err(LocationError::Scheme { scheme: scheme.to_owned() }),
+            };
+            check_url(scheme, rest)?;
+            return Ok(new_location(text.to_owned()));
+        }
+        match text.strip_prefix("sqlite:").unwrap_or(text) {
+            "" => Err(LocationError::Empty),
+            path => Ok(Self::Sqlite(PathBuf::from(path))),
+        }
+    }
+}
+
+/// Allows a user but no password, and requires a host. The backend checks the rest.
+fn check_url(scheme: &str, rest: &str) -> Result<(), LocationError> {
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    // Everything before the last `@`, so that no unusual character hides a password.
+    let user = rest.rsplit_once('@').map_or("", |(user, _)| user);
+    let query = rest.split_once('?').map_or("", |(_, query)| query).to_ascii_lowercase();
+    let names_password = query.split(['&', '#']).any(|pair| {
+        let name = pair.split('=').next().unwrap_or_default();
+        name.contains("password") || name.contains("passwd")
+    });
+    if user.contains(':') || names_password {
+        return Err(LocationError::Password { scheme: scheme.to_owned() });
+    }
+    let host = authority.rsplit_once('@').map_or(authority, |(_, host)| host);
+    // A query can name a socket's folder: postgres:///db?host=/run/postgresql.
+    let names_host = query.split('&').any(|pair| pair.starts_with("host="));
+    if host.split(',').any(str::is_empty) && !names_host {
+        return Err(LocationError::NoHost { scheme: scheme.to_owned() });
+    }
+    Ok(())
+}
+
+impl fmt::Display for LogLocation {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Sqlite(path) => write!(out, "sqlite:{}", path.display()),
+            Self::Postgres(url) | Self::Kurrent(url) => out.write_str(url),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn parsed(text: &str) -> Result<LogLocation, LocationError> {
+        text.parse()
+    }
+
+    #[test]
+    fn a_location_is_a_path_or_a_url() {
+        for text in ["log.db", "/var/lib/strongroom/log.db", "sqlite:/tmp/a b.db", "C:odd", "a@b:c"]
+        {
+            let path = text.strip_prefix("sqlite:").unwrap_or(text);
+            assert_eq!(parsed(text), Ok(LogLocation::Sqlite(path.into())));
+        }
+        for text in [
+            "postgres://strongroom@db.example:5432/ledger",
+            "postgresql://localhost/ledger",
+            "postgres:///ledger?host=/run/postgresql&user=x",
+        ] {
+            assert_eq!(parsed(text), Ok(LogLocation::Postgres(text.to_owned())));
+        }
+        for text in ["kurrentdb://localhost:2113?tls=false", "esdb+discover://admin@a,b,c"] {
+            assert_eq!(parsed(text), Ok(LogLocation::Kurrent(text.to_owned())));
+            assert_eq!(parsed(text).unwrap().to_string(), text);
+        }
+    }
+
+    #[test]
+    fn each_host_gets_the_user_and_the_parameters() {
+        assert_eq!(
+            url_of_each_host("postgres://me@a,[::1]:5433/db?options=x,y"),
+            ["postgres://me@a/db?options=x,y", "postgres://me@[::1]:5433/db?options=x,y"]
+        );
+        assert!(parsed("postgres://a,b").unwrap().is_postgres_cluster());
+        assert!(!parsed("postgres://me,you@a/db").unwrap().is_postgres_cluster());
+        assert!(matches!(parsed("postgres://me@a,/db"), Err(LocationError::NoHost { .. })));
+    }
+
+    #[test]
+    fn a_password_in_a_url_is_refused_and_not_repeated() {
+        for text in [
+            "postgres://me:geheim@host/db",
+            "postgres://me:geh/eim@host/db",
+            "postgres://me:ge@heim@host",
+            "postgres://me@host/db?password=geheim",
+            "postgres://me@host/db?sslmode=require&PassWord=geheim",
+            "esdb://admin:geheim@localhost:2113",
+            "kurrentdb://me@host?userKeyPassword=geheim",
+        ] {
+            let refused = parsed(text).unwrap_err();
+            assert!(matches!(refused, LocationError::Password { .. }), "{text}: {refused:?}");
+            assert!(!format!("{refused} {refused:?}").contains("heim"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn errors_name_the_wrong_location() {
+        assert_eq!(parsed(""), Err(LocationError::Empty));
+        assert_eq!(parsed("sqlite:"), Err(LocationError::Empty));
+        let scheme = "mysql".to_owned();
+        assert_eq!(parsed("mysql://host/db"), Err(LocationError::Scheme { scheme }));
+        assert!(matches!(parsed("postgres://"), Err(LocationError::NoHost { .. })));
+        assert!(matches!(parsed("esdb://me@"), Err(LocationError::NoHost { .. })));
+    }
+
+    /// The audit tool doesn't link the client.
+    #[tokio::test]
+    async fn a_log_on_kurrentdb_is_read_from_an_export() {
+        let location = parsed("kurrentdb://localhost").unwrap();
+        let options = Options::default();
+        let opened = location.open(&options).await;
+        let audited = location.audit(&options).await;
+        for refused in [opened.err(), audited.err()] {
+            let Some(OpenError::Refused(reason)) = refused else { panic!("{refused:?}") };
+            assert!(reason.contains("strongroom ledger export"), "{reason}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_path_opens_as_a_log_and_for_audit() {
+        let folder = tempfile::tempdir().unwrap();
+        let location =
+            parsed(&format!("sqlite:{}", folder.path().join("log.db").display())).unwrap();
+        let log = location.open(&Options::default()).await.unwrap();
+        log.append(crate::conformance::append_after(log.head(), &["a"])).await.unwrap();
+        let mut audit = location.audit(&Options::default()).await.unwrap();
+        assert_eq!(audit.head().await.unwrap(), log.head());
+        assert_eq!(audit.raw_after(0, 10).await.unwrap().len(), 1);
+        assert_eq!(audit.raw_after(1, 10).await.unwrap(), []);
+        assert_eq!(log.stop_reason(), None);
+    }
+}

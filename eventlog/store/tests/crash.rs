@@ -1,0 +1,251 @@
+//! Kills a writer at random moments, in `make test-all` two hundred times. Every acknowledged
+//! append must be in the log once, and the log must be valid. The writer is a separate process,
+//! which gets SIGKILL.
+//!
+//! A failure prints the seed of the moments. `STRONGROOM_SEED=n` sets another one. The kernel's
+//! behaviour at such a moment can't be repeated.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::expect_used,
+    clippy::print_stdout,
+    reason = "helpers of tests fail as tests do"
+)]
+
+#[path = "faults/random.rs"]
+mod random;
+#[path = "../../../tests/src/repetitions.rs"]
+mod repetitions;
+
+use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::sync::Arc;
+use std::sync::mpsc::{Receiver, channel};
+use std::time::Duration;
+
+use random::Random;
+use strongroom_store::{AppendError, Head, PAGE_LIMIT, Position, ReadLog, SqliteAudit, SqliteLog};
+use strongroom_test_log::{
+    BlockingAudit as _, BlockingLog as _, Shared, TreeTables, answered, request, requested,
+};
+
+const LOG: &str = "STRONGROOM_CRASH_TEST_LOG";
+/// The tasks of the writing process that append at the same time.
+const WRITERS: u64 = 16;
+/// After so many rounds a new log is used, because each round verifies the whole log.
+const ROUNDS_OF_A_LOG: u64 = 25;
+
+/// Writer, number and position of acknowledged requests.
+type Acknowledged = BTreeSet<(u64, u64, u64)>;
+
+/// The process that is killed. As a test it does nothing.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn writer_process() {
+    let Ok(path) = std::env::var(LOG) else { return };
+    let log = Arc::new(Shared::new(Arc::new(SqliteLog::open(path).unwrap())));
+    let writers = (0..WRITERS).map(|number| tokio::spawn(write(Arc::clone(&log), number)));
+    for writer in writers.collect::<Vec<_>>() {
+        writer.await.unwrap();
+    }
+}
+
+fn caller(writer: u64) -> String {
+    format!("writer:{writer}")
+}
+
+/// Makes one request after the other forever, and prints each acknowledged position.
+async fn write(log: Arc<Shared>, number: u64) {
+    let caller = caller(number);
+    let first = answered(&*log.log, &caller).await.unwrap();
+    if let Some(last) = first.checked_sub(1) {
+        // If the previous process died before the answer, this repeats its request.
+        let again = log.log.append(request(Head::EMPTY, &caller, last)).await;
+        assert!(matches!(again, Err(AppendError::KeyUsed(_))), "{again:?}");
+    }
+    for next in first.. {
+        let appended = log.append(|head| request(head, &caller, next)).await.unwrap();
+        let position = appended.head.position;
+        // One write call, so that a line is complete or missing.
+        let line = format!("acknowledged {number} {next} {position}\n");
+        std::io::stdout().lock().write_all(line.as_bytes()).unwrap();
+    }
+}
+
+#[derive(Debug)]
+enum Moment {
+    /// After this number of acknowledged appends.
+    Acknowledged(u64),
+    /// This long after its start. The writer may not have opened the log yet.
+    After(Duration),
+}
+
+impl Moment {
+    fn draw(random: &mut Random) -> Self {
+        if random.once_in(3) {
+            Self::After(Duration::from_micros(random.below(60_000)))
+        } else {
+            Self::Acknowledged(random.scaled(500))
+        }
+    }
+}
+
+fn start(path: &Path) -> (Child, Receiver<(u64, u64, u64)>) {
+    let mut child = Command::new(std::env::current_exe().unwrap())
+        .args(["--exact", "writer_process", "--nocapture"])
+        .env(LOG, path)
+        .stdout(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let (send, answers) = channel();
+    let output = BufReader::new(child.stdout.take().unwrap());
+    std::thread::spawn(move || {
+        for line in output.lines().map_while(Result::ok) {
+            // The test runner prints the test's name before the first line.
+            let Some((_, numbers)) = line.split_once("acknowledged ") else { continue };
+            let numbers: Vec<u64> =
+                numbers.split(' ').map(|number| number.parse().unwrap()).collect();
+            let [writer, sequence, position] = numbers.try_into().unwrap();
+            send.send((writer, sequence, position)).unwrap();
+        }
+    });
+    (child, answers)
+}
+
+/// Returns what was acknowledged until the kill, including lines that are still in the pipe.
+fn run_and_kill(path: &Path, moment: &Moment) -> Vec<(u64, u64, u64)> {
+    let (mut child, answers) = start(path);
+    let mut acknowledged = Vec::new();
+    match moment {
+        Moment::After(delay) => std::thread::sleep(*delay),
+        Moment::Acknowledged(enough) => {
+            for _ in 0..*enough {
+                acknowledged.push(answers.recv().expect("the writer ended by itself"));
+            }
+        }
+    }
+    child.kill().unwrap();
+    child.wait().unwrap();
+    acknowledged.extend(answers);
+    acknowledged
+}
+
+fn check_tree(path: &Path) -> rusqlite::Result<()> {
+    let db = strongroom_store::open_read_only(path).unwrap();
+    let mut tiles = db.prepare("SELECT number, hashes FROM leaf_tiles ORDER BY 1")?;
+    let mut subtrees = db.prepare("SELECT level, number, hash FROM subtrees ORDER BY 1, 2")?;
+    let tables = TreeTables {
+        root: db.query_row("SELECT root FROM head", [], |row| row.get(0))?,
+        leaf_tiles: tiles.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
+        subtrees: subtrees.query_map([], |row| row.try_into())?.collect::<Result<_, _>>()?,
+    };
+    let mut entries = db.prepare("SELECT entry FROM entries ORDER BY position")?;
+    let entries: Vec<Vec<u8>> =
+        entries.query_map([], |row| row.get(0))?.collect::<Result<_, _>>()?;
+    tables.assert_matches(&entries);
+    Ok(())
+}
+
+/// Checks that every acknowledged append is in a valid log exactly once.
+fn check(path: &Path, acknowledged: &Acknowledged) {
+    let mut audit = SqliteAudit::open_read_only(path).unwrap();
+    let head = audit.verify_all().unwrap();
+    check_tree(path).unwrap();
+    let mut stored = Acknowledged::new();
+    let mut next = Position::FIRST;
+    while next <= head.position {
+        for record in audit.read_from(next, PAGE_LIMIT).unwrap() {
+            let (caller, number) = requested(&record.payload);
+            let writer = caller.strip_prefix("writer:").unwrap().parse().unwrap();
+            assert!(stored.insert((writer, number, record.entry.position.get())));
+            next = record.entry.position.next().unwrap();
+        }
+    }
+    let missing: Vec<_> = acknowledged.difference(&stored).collect();
+    assert!(missing.is_empty(), "acknowledged, but not there: {missing:?}");
+    let runtime = tokio::runtime::Builder::new_current_thread().build().unwrap();
+    let outcomes =
+        runtime.block_on(strongroom_store::RawLog::outcomes(&mut audit, Position::START)).unwrap();
+    let outcomes: std::collections::BTreeMap<_, _> =
+        outcomes.iter().map(|kept| (kept.idempotency.name(), kept)).collect();
+    for (writer, sequence, position) in &stored {
+        let kept = outcomes.get(&(caller(*writer), sequence.to_string())).unwrap();
+        assert_eq!(kept.position.unwrap().get(), *position);
+        assert_eq!(kept.idempotency.outcome, sequence.to_string().into_bytes());
+    }
+}
+
+/// Repeats requests whose answer was lost. They get the stored answer, or are made now, but never
+/// twice.
+fn repeat_requests(path: &Path, acknowledged: &mut Acknowledged) {
+    let log = SqliteLog::open(path).unwrap();
+    assert_eq!(log.verify_all().unwrap(), log.head());
+    for writer in 0..WRITERS {
+        let last = acknowledged.iter().filter(|entry| entry.0 == writer).map(|entry| entry.1).max();
+        let next = last.map_or(0, |last| last + 1);
+        for sequence in last.into_iter().chain([next]) {
+            let earlier =
+                acknowledged.iter().find(|entry| (entry.0, entry.1) == (writer, sequence)).copied();
+            let append = request(log.head(), &caller(writer), sequence);
+            match (log.append_blocking(append), earlier) {
+                (Err(AppendError::KeyUsed(kept)), Some((_, _, position))) => {
+                    assert_eq!(kept.position.unwrap().get(), position);
+                }
+                (Err(AppendError::KeyUsed(kept)), None) => {
+                    acknowledged.insert((writer, sequence, kept.position.unwrap().get()));
+                }
+                (Ok(made), None) => {
+                    acknowledged.insert((writer, sequence, made.head.position.get()));
+                }
+                (answer, earlier) => panic!("{writer} {sequence}: {answer:?}, earlier {earlier:?}"),
+            }
+        }
+    }
+}
+
+#[test]
+fn what_was_acknowledged_survives_kills() {
+    survives_kills(3);
+}
+
+#[test]
+fn what_was_acknowledged_survives_other_kills() {
+    survives_kills(4);
+}
+
+fn survives_kills(seed: u64) {
+    let seed = std::env::var("STRONGROOM_SEED").map_or(seed, |text| text.parse().unwrap());
+    println!("STRONGROOM_SEED={seed}");
+    let mut random = Random::new(seed);
+    let mut total = 0;
+    let mut early = 0;
+    // Two tests run this at the same time.
+    let logs = repetitions::part_or_all(1, 4);
+    for log in 0..logs {
+        let directory = tempfile::tempdir().unwrap();
+        let path = directory.path().join("log.db");
+        let mut acknowledged = Acknowledged::new();
+        for round in 0..ROUNDS_OF_A_LOG {
+            let moment = Moment::draw(&mut random);
+            println!("log {log}, round {round}: killed at {moment:?}");
+            let answers = run_and_kill(&path, &moment);
+            total += answers.len();
+            early += u64::from(answers.is_empty());
+            for answer in answers {
+                assert!(acknowledged.insert(answer), "{answer:?} was acknowledged twice");
+            }
+            // After the other kills, the next writer is the first to open the log.
+            if random.index(4) != 0 && path.exists() {
+                repeat_requests(&path, &mut acknowledged);
+                check(&path, &acknowledged);
+            }
+        }
+        repeat_requests(&path, &mut acknowledged);
+        check(&path, &acknowledged);
+    }
+    println!(
+        "{} kills, {early} before any answer; {total} appends acknowledged",
+        logs * ROUNDS_OF_A_LOG
+    );
+}

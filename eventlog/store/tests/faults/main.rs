@@ -1,0 +1,109 @@
+//! Simulates logs on failing disks: thousands of histories, each from a seed. SQLite, the sequencer
+//! and its thread are real. Only the file system below SQLite is simulated.
+//!
+//! Everything depends only on the seed.
+//!
+//! A broken rule prints its seed. `STRONGROOM_SEED=n cargo test -p strongroom-store --test faults`
+//! runs only that history and prints its steps. `STRONGROOM_HISTORIES=n` sets the number of
+//! histories. `make test-all` has four times as many as `make test`.
+
+#![allow(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    clippy::print_stdout,
+    clippy::wildcard_enum_match_arm,
+    clippy::large_stack_arrays,
+    reason = "clippy takes the parts of an integration test for product code"
+)]
+
+mod disk;
+mod gate;
+mod history;
+mod model;
+mod plan;
+mod random;
+#[path = "../../../../tests/src/repetitions.rs"]
+mod repetitions;
+mod report;
+mod scenarios;
+mod shared_memory;
+mod vfs;
+
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use history::History;
+use report::Report;
+
+/// So many histories contain every fault.
+const MIN_HISTORIES: u64 = 600;
+const MAX_HISTORIES: u64 = 2500;
+
+fn number(name: &str) -> Option<u64> {
+    std::env::var(name).ok().map(|text| text.parse().unwrap())
+}
+
+/// Runs a history. After a broken rule, it returns the trace and the seed.
+fn run(seed: u64) -> Result<(Report, Vec<String>), String> {
+    let mut history = History::new(seed);
+    let result = history.run();
+    let report = history.report.clone();
+    let trace = std::mem::take(&mut history.trace);
+    match result {
+        Ok(()) => Ok((report, trace)),
+        Err(broken) => {
+            let broken: String = broken.chars().take(2000).collect();
+            Err(format!("{}\n{broken}\nSTRONGROOM_SEED={seed}", trace.join("\n")))
+        }
+    }
+}
+
+/// False syncs are noticed.
+#[test]
+fn acknowledged_entries_survive_disk_faults() {
+    if let Some(seed) = number("STRONGROOM_SEED") {
+        let (report, trace) = run(seed).unwrap_or_else(|broken| panic!("{broken}"));
+        println!("{}\n{report:#?}", trace.join("\n"));
+        return;
+    }
+    let histories = number("STRONGROOM_HISTORIES")
+        .unwrap_or_else(|| repetitions::part_or_all(MIN_HISTORIES, MAX_HISTORIES));
+    let next = AtomicU64::new(0);
+    let total = Mutex::new(Report::default());
+    let broken = Mutex::new(Vec::new());
+    let threads = std::thread::available_parallelism().map_or(2, std::num::NonZero::get);
+    std::thread::scope(|scope| {
+        for _ in 0..threads {
+            scope.spawn(|| {
+                loop {
+                    let seed = next.fetch_add(1, Ordering::Relaxed);
+                    if seed >= histories {
+                        return;
+                    }
+                    match run(seed) {
+                        Ok((report, _)) => total.lock().unwrap().add(&report),
+                        Err(why) => broken.lock().unwrap().push(why),
+                    }
+                }
+            });
+        }
+    });
+    let broken = broken.into_inner().unwrap();
+    let first = broken.iter().take(4).cloned().collect::<Vec<_>>().join("\n\n");
+    assert!(broken.is_empty(), "{} of {histories} histories broke a rule:\n{first}", broken.len());
+    let total = total.into_inner().unwrap();
+    println!("seeds 0 to {}: {total:#?}", histories - 1);
+    if histories >= MIN_HISTORIES {
+        total.assert_that_everything_happened();
+    }
+}
+
+#[test]
+fn a_seed_is_one_history() {
+    for seed in 0..30 {
+        let first = run(seed).unwrap();
+        let again = run(seed).unwrap();
+        assert_eq!(first.1, again.1, "seed {seed}");
+        assert_eq!(first, again, "seed {seed}");
+    }
+}

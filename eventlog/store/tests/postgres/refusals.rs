@@ -1,0 +1,220 @@
+//! The database itself refuses wrong changes of a log, whatever program makes them. The triggers in
+//! `eventlog/store/src/postgres/schema.sql` allow new rows only together with a move of the head, and only
+//! the session that holds the log's lock can move it.
+//!
+//! The head also has a *term*, a number that grows each time a server opens the log. A batch of an
+//! older term is refused.
+
+use strongroom_store::{AppendLog, Options, PostgresAudit, ReadLog};
+use strongroom_test_log::append_after;
+use strongroom_test_log::{audit_all, verify_all};
+
+use crate::{database, open, shared};
+
+/// Takes the log's lock, as a server does.
+const LOCK: &str = "SELECT pg_advisory_lock(1397910631, 1);";
+
+/// Appends the entry `e` to a [`closed_log`], with the function that servers use.
+const APPEND: &str = "SELECT strongroom_log.append(1, 1, (SELECT leaf FROM strongroom_log.head), 2,
+  sha256('\\x00'::bytea || 'e'), sha256('r'), '{\"{}\"}', ARRAY['e'::bytea], '{}', '{}', '{}', '{}',
+  '{}', '{}', '{}', '{}', '{}', '{}')";
+
+/// Returns the database of a closed log with one entry.
+async fn closed_log() -> String {
+    let url = shared().database();
+    let log = open(&url).await;
+    log.append(append_after(log.head(), &["a"])).await.unwrap();
+    drop(log);
+    database(&url).to_owned()
+}
+
+fn refused(login: &str, database: &str, sql: &str, reason: &str) {
+    let answer = shared().try_sql(login, database, sql);
+    let error = answer.expect_err(sql);
+    assert!(error.contains(reason), "{sql}\n{error}\ndoes not say: {reason}");
+}
+
+#[tokio::test]
+async fn nobody_changes_removes_or_truncates_what_is_stored() {
+    let database = closed_log().await;
+    for (table, column) in [
+        ("entries", "payload"),
+        ("outcomes", "outcome"),
+        ("leaf_tiles", "hashes"),
+        ("subtrees", "hash"),
+        ("format", "format"),
+    ] {
+        for sql in [
+            format!("UPDATE strongroom_log.{table} SET {column} = {column}"),
+            format!("DELETE FROM strongroom_log.{table}"),
+            format!("TRUNCATE strongroom_log.{table}"),
+            format!("BEGIN; {LOCK} DELETE FROM strongroom_log.{table}; COMMIT"),
+            format!("SET session_replication_role = replica; DELETE FROM strongroom_log.{table}"),
+        ] {
+            // The superuser owns the tables.
+            refused("postgres", &database, &sql, "is append-only");
+        }
+    }
+    for sql in ["DELETE FROM strongroom_log.head", "TRUNCATE strongroom_log.head"] {
+        refused("postgres", &database, sql, "is append-only");
+    }
+}
+
+#[tokio::test]
+async fn rows_come_only_with_a_move_of_the_head() {
+    let database = closed_log().await;
+    let entry = "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')";
+    let outcome = "INSERT INTO strongroom_log.outcomes VALUES ('c', 'k', sha256(''), '', 1)";
+    let tile =
+        "INSERT INTO strongroom_log.leaf_tiles VALUES (0, decode(repeat('00', 8192), 'hex'))";
+    let subtree = "INSERT INTO strongroom_log.subtrees VALUES (1, 0, sha256(''))";
+    for sql in [entry, outcome, tile, subtree] {
+        refused("postgres", &database, sql, "only with a move of the head");
+        let locked = format!("BEGIN; {LOCK} {sql}; COMMIT");
+        refused("postgres", &database, &locked, "only with a move of the head");
+    }
+}
+
+#[tokio::test]
+async fn the_head_moves_only_under_the_lock_and_only_on() {
+    let database = closed_log().await;
+    let set = |what: &str| format!("UPDATE strongroom_log.head SET {what}");
+    let forward = "position = 2, leaf = sha256('\\x00'::bytea || 'e'), root = sha256('r')";
+    refused("postgres", &database, &set(forward), "does not hold the lock");
+    refused("postgres", &database, &set("term = term + 1"), "does not hold the lock");
+    for wrong in [
+        "position = 0",
+        "leaf = sha256('')",
+        "root = sha256('')",
+        "term = term - 1",
+        "term = term + 2",
+        "position = 2",
+        "position = 2, leaf = sha256('x')",
+        "position = 2, leaf = sha256('x'), root = sha256('r'), term = term + 1",
+    ] {
+        let sql = format!("{LOCK} {}", set(wrong));
+        refused("postgres", &database, &sql, "only moves on");
+    }
+    let not_durable = format!("{LOCK} SET synchronous_commit = off; {}", set(forward));
+    refused("postgres", &database, &not_durable, "would not be durable");
+    refused("postgres", &database, &format!("{LOCK} {}", set(forward)), "but 0 entries came");
+}
+
+#[tokio::test]
+async fn a_move_of_the_head_has_exactly_its_entries() {
+    let database = closed_log().await;
+    let entry = |position: u32| {
+        format!(
+            "INSERT INTO strongroom_log.entries VALUES
+             ({position}, 'e', '{{}}');"
+        )
+    };
+    let move_head = |position: u32, leaf: &str| {
+        format!(
+            "UPDATE strongroom_log.head SET position = {position}, root = sha256('r'),
+               leaf = sha256('\\x00'::bytea || '{leaf}');"
+        )
+    };
+    let transaction = |sql: &[String]| format!("{LOCK} BEGIN; {} COMMIT", sql.concat());
+    // Too few entries, too many, a gap, and an entry after the head.
+    for sql in [
+        [move_head(3, "e"), entry(3)].as_slice(),
+        &[move_head(2, "e"), entry(2), entry(3)],
+        &[move_head(3, "e"), entry(2), entry(4)],
+        &[move_head(2, "e"), entry(4)],
+    ] {
+        refused("postgres", &database, &transaction(sql), "entries came");
+    }
+    let other_leaf = transaction(&[move_head(2, "f"), entry(2)]);
+    refused("postgres", &database, &other_leaf, "a leaf that is not");
+    // A new term changes the head's row too, but leaves its position.
+    let term = "SELECT strongroom_log.take_term();".to_owned();
+    refused("postgres", &database, &transaction(&[term, entry(2)]), "entries came");
+}
+
+/// It must also hold the lock.
+#[tokio::test]
+async fn the_sequencer_role_writes_only_by_its_function() {
+    let database = closed_log().await;
+    let sequencer = "SET ROLE strongroom_sequencer;";
+    for sql in [
+        "INSERT INTO strongroom_log.entries VALUES (2, 'e', '{}')",
+        "UPDATE strongroom_log.head SET term = term + 1",
+        "UPDATE strongroom_log.entries SET payload = '{}'",
+        "DELETE FROM strongroom_log.entries",
+        "TRUNCATE strongroom_log.entries",
+        "ALTER TABLE strongroom_log.entries DISABLE TRIGGER ALL",
+    ] {
+        let sql = format!("{LOCK} {sequencer} {sql}");
+        let answer = shared().try_sql("postgres", &database, &sql).unwrap_err();
+        assert!(
+            answer.contains("permission denied") || answer.contains("must be owner"),
+            "{answer}"
+        );
+    }
+    let without_lock = format!("{sequencer} {APPEND}");
+    refused("postgres", &database, &without_lock, "does not hold the lock");
+    let take = format!("{sequencer} SELECT strongroom_log.take_term()");
+    refused("postgres", &database, &take, "does not hold the lock");
+    // With the lock, the same statement succeeds.
+    let with_lock = format!("{sequencer} {LOCK} {APPEND}");
+    assert_eq!(shared().sql(&database, &with_lock).lines().last(), Some("t"));
+    // The same statement again. The head has moved.
+    assert_eq!(shared().sql(&database, &with_lock).lines().last(), Some("f"));
+}
+
+#[tokio::test]
+async fn readers_read_and_strangers_do_not() {
+    let database = closed_log().await;
+    shared().sql(
+        &database,
+        &format!(
+            "CREATE ROLE auditor_{database} LOGIN IN ROLE strongroom_reader;
+                  CREATE ROLE stranger_{database} LOGIN"
+        ),
+    );
+    let auditor = format!("auditor_{database}");
+    let stranger = format!("stranger_{database}");
+    let count = "SELECT count(*) FROM strongroom_log.entries";
+    assert_eq!(shared().try_sql(&auditor, &database, count).unwrap(), "1");
+    refused(&stranger, &database, count, "permission denied");
+    refused(&stranger, &database, "SELECT strongroom_log.take_term()", "permission denied");
+    refused(&auditor, &database, APPEND, "permission denied");
+    refused(&auditor, &database, "SELECT strongroom_log.take_term()", "permission denied");
+    let url = shared().url(&auditor, &database);
+    let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
+    assert_eq!(audit_all(&mut audit).await.unwrap().position.get(), 1);
+}
+
+#[tokio::test]
+async fn what_was_changed_with_the_protection_off_is_found() {
+    for (change, says) in [
+        ("UPDATE strongroom_log.entries SET payload = '[1]' WHERE position = 2", "payload"),
+        ("DELETE FROM strongroom_log.entries WHERE position = 2", "2"),
+        ("DELETE FROM strongroom_log.entries WHERE position = 3", "its head is at 3"),
+    ] {
+        let url = shared().database();
+        let log = open(&url).await;
+        for _ in 0..3 {
+            log.append(append_after(log.head(), &["a"])).await.unwrap();
+        }
+        drop(log);
+        let table = change.split("strongroom_log.").nth(1).unwrap().split(' ').next().unwrap();
+        let disable = format!("ALTER TABLE strongroom_log.{table} DISABLE TRIGGER ALL; {change}");
+        shared().sql(database(&url), &disable);
+        let mut audit = PostgresAudit::open_read_only(&url, &Options::default()).await.unwrap();
+        let error = audit_all(&mut audit).await.unwrap_err().to_string();
+        assert!(error.contains(says), "{change}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn refused_attempts_do_not_stop_the_log() {
+    let url = shared().database();
+    let log = open(&url).await;
+    log.append(append_after(log.head(), &["a"])).await.unwrap();
+    refused("postgres", database(&url), "DELETE FROM strongroom_log.entries", "append-only");
+    refused("postgres", database(&url), APPEND, "does not hold the lock");
+    log.append(append_after(log.head(), &["a"])).await.unwrap();
+    assert_eq!(verify_all(&log).await.unwrap(), log.head());
+}

@@ -1,0 +1,96 @@
+//! Measures what the compliance server does with a million people: it compares their names with what is new in a
+//! sanctions list, and encrypts their keys again each week. No time is asserted.
+//!
+//! `cargo bench -p strongroom-compliance --bench people`. `BENCH_DIR` is the folder for the database, and
+//! `BENCH_PARTS=100` means a hundredth of the people.
+
+#![expect(clippy::unwrap_used, reason = "a benchmark that cannot go on has nothing to report")]
+#![expect(clippy::print_stdout, reason = "it reports on standard output")]
+
+use std::{
+    path::PathBuf,
+    sync::Arc,
+    time::{Instant, SystemTime},
+};
+use strongroom_compliance::{
+    compare_next,
+    private::{Kind, Person, Record, Store, open_tables},
+};
+use strongroom_domain::{ClientId, Digest, Timestamp, policy::Label, subjects::Purpose};
+use strongroom_sanctions_lists::{Entry, File, Names};
+use strongroom_secrets::{Secret, WrappingPassphrase};
+use strongroom_store::LogLocation;
+use uuid::Uuid;
+
+const PEOPLE: u128 = 1_000_000;
+const FIRSTS: &str = "Anna Thomas Maria James Sofia Peter Julia Michael Laura Daniel";
+/// One more, so that there are many pairs.
+const LASTS: &str =
+    "Schmidt Taylor Rossi Dubois Novak Jensen Garcia Moreau Fischer Walker Kowalski";
+/// Names on OFAC's list.
+const LISTED: &str = include_str!("../../../common/sanctions/src/tests/ofac-names.tsv");
+/// How many names are new.
+const NEW: usize = 100;
+const WEEK_S: u64 = 7 * 86_400;
+/// People compare a name with a listed one if the two are at least this alike, in per cent.
+const NAMES_AT: u8 = 92;
+
+fn timed(what: &str, work: impl FnOnce()) {
+    let began = Instant::now();
+    work();
+    println!("{what}: {:.1} s", began.elapsed().as_secs_f64());
+}
+
+fn fill(store: &Store, count: u128, now: Timestamp) {
+    let names = FIRSTS.split(' ').cycle().zip(LASTS.split(' ').cycle());
+    for (n, (first, last)) in (1..=count).zip(names) {
+        let client = ClientId(Uuid::from_u128(n));
+        let names = vec![format!("{last}, {first}")];
+        let person = Person { names, born: Some(1970), ..Person::default() };
+        let record =
+            Record::json(client.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
+        store.add(client, &record, now).unwrap();
+    }
+}
+
+fn compare(store: &Store) {
+    let listed = LISTED.lines().skip(1).take(NEW).filter_map(|line| line.split('\t').nth(2));
+    let entry = |name: &str| Entry { names: vec![name.to_owned()], ..Entry::default() };
+    let entries = listed.map(entry).collect();
+    let names = Names::of(&File { sha256: Digest::ZERO, published: None, entries });
+    let list = Label::try_from("ofac-sdn".to_owned()).unwrap();
+    let mut after = None;
+    let mut like = 0;
+    loop {
+        let (until, matches) = compare_next(store, after, &list, &names, NAMES_AT).unwrap();
+        like += matches.len();
+        if until.is_none() {
+            break;
+        }
+        after = until;
+    }
+    println!("{like} names need a look");
+}
+
+fn change_keys(store: &Store, now: Timestamp) {
+    assert!(store.renew(now).unwrap(), "the keys are a week old");
+    let mut place = String::new();
+    while let Some(next) = store.rewrap(&place).unwrap() {
+        place = next;
+    }
+    store.forget_old().unwrap();
+}
+
+fn main() {
+    let parts: u128 = std::env::var("BENCH_PARTS").map_or(1, |parts| parts.parse().unwrap());
+    let folder = std::env::var_os("BENCH_DIR").map_or_else(std::env::temp_dir, PathBuf::from);
+    let folder = tempfile::tempdir_in(folder).unwrap();
+    let count = PEOPLE / parts;
+    let now: Timestamp = SystemTime::now().into();
+    let tables = open_tables(&LogLocation::Sqlite(folder.path().join("private.db"))).unwrap();
+    let wrapping = Arc::new(WrappingPassphrase::new(Secret::new(b"a passphrase".to_vec())));
+    let store = Store::open(tables, wrapping, Vec::new(), now);
+    timed(&format!("{count} people are stored"), || fill(&store, count, now));
+    timed(&format!("all are compared with {NEW} new names"), || compare(&store));
+    timed("their keys are encrypted again", || change_keys(&store, now.plus_seconds(WEEK_S)));
+}

@@ -1,0 +1,539 @@
+//! Compares people's names with sanctions lists: each new person with all lists, and everybody with what is new in a
+//! list. A new client whose name is like nobody's can be admitted at once.
+//!
+//! People look at two names that are at least as alike as the policy says, in per cent (`names_at`). They freeze the
+//! client, or *dismiss* the list's entry: several officers sign that it is somebody else.
+
+use crate::{
+    Custody, Desk,
+    lists::needed_lists,
+    private::{GENERAL, Kind, NotListed, Person, Store, StoreError},
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt, fs,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+use strongroom_domain::{
+    ClientId, Digest, State, Stream, SubjectId,
+    charter::Role,
+    clients::ClientStatus,
+    policy::{ComplianceRules, Label, ListRules},
+    subjects::Purpose,
+};
+use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_sanctions_lists::{File, Name, Names, Source};
+use strongroom_verified_log::VerifiedLog;
+
+/// The folder with the people whose names are new.
+const NEW_NAMES_FOLDER: &str = "new-names";
+/// The folder that says up to which file of each list everybody was compared.
+const COMPARED_LISTS_FOLDER: &str = "compared-lists";
+/// An alarm names at most so many subjects.
+const MAX_SHOWN_SUBJECTS: usize = 10;
+/// Stands for all entries of a list, if a name has unknown letters, or too few.
+const UNREADABLE: &str = "unreadable-name";
+const ANY: &str = "any, because a name has unknown letters, or hardly any";
+/// The same, if a person has no name in Latin letters, in which most people are listed. No order dismisses it, because
+/// it would also hide everybody who is listed later.
+const INCOMPLETE: &str = "incomplete-name";
+const ANY_LATIN: &str =
+    "any, because no name is in Latin letters: store the person again with one that is";
+/// Raise this when names are compared in another way. Then everybody is compared with whole lists again.
+const COMPARISON_VERSION: u8 = 2;
+/// How long to wait before names that are like listed ones are looked at again.
+const REVIEW_INTERVAL_S: u64 = 3_600;
+
+/// The names on the lists that the policy needs, as the log has them.
+#[derive(Clone)]
+pub struct NameIndex {
+    log: VerifiedLog,
+    /// The folder of the lists' files.
+    folder: PathBuf,
+    /// By the SHA-256 of a list's file.
+    loaded: Arc<Mutex<BTreeMap<Digest, Arc<Names>>>>,
+}
+
+/// A listed name that is like a person's.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, serde::Serialize)]
+pub struct Match {
+    /// The list and the entry in it, such as `ofac-sdn/7157`.
+    pub entry: String,
+    /// The listed name.
+    pub listed: String,
+}
+
+pub(crate) fn rules(state: &State) -> Option<&ComplianceRules> {
+    state.charter.in_force().ok()?.policy.compliance.as_ref()
+}
+
+/// Reads the file of a list that the log names.
+pub(crate) fn read_list_file(
+    folder: &Path,
+    list: &Label,
+    sha256: Digest,
+) -> Result<File, StoreError> {
+    let failed = |error: &dyn ToString| {
+        StoreError::Unavailable(format!("the list {list}: {}", error.to_string()))
+    };
+    let source = Source::of(&list.to_string()).ok_or_else(|| failed(&"this program lacks it"))?;
+    let bytes = fs::read(folder.join(sha256.to_string())).map_err(|error| failed(&error))?;
+    source.read(&bytes).map_err(|error| failed(&error))
+}
+
+/// The entries of `names` that people must compare with this person.
+fn matches(list: &Label, names: &Names, person: &Person, names_at: u8) -> BTreeSet<Match> {
+    let known_as: Vec<_> = person.names.iter().map(|name| Name::new(name)).collect();
+    let similar = known_as
+        .iter()
+        .flat_map(|name| names.like(name, person.born, person.is_company, names_at))
+        .map(|listed| (listed.id.as_str(), listed.text.as_str()));
+    let is_latin = known_as.iter().any(Name::is_latin);
+    let incomplete = (!is_latin).then_some((INCOMPLETE, ANY_LATIN));
+    // Some names are as short as `O, Jun` or `C&A`, so people can order that nobody listed is meant.
+    let is_too_short = is_latin && !known_as.iter().any(Name::is_comparable);
+    let is_readable = known_as.iter().all(Name::is_readable) && !is_too_short;
+    let unreadable = (!is_readable).then_some((UNREADABLE, ANY));
+    let entries = similar.chain(unreadable).chain(incomplete);
+    entries.map(|(id, text)| Match { entry: format!("{list}/{id}"), listed: text.into() }).collect()
+}
+
+impl NameIndex {
+    pub fn new(log: VerifiedLog, folder: PathBuf) -> Self {
+        Self { log, folder, loaded: Arc::default() }
+    }
+
+    /// Compares somebody with every list that the policy needs. Blocks.
+    pub fn matches(&self, person: &Person) -> Result<BTreeSet<Match>, StoreError> {
+        let lists = self.log.read(|state| rules(state).map(|rules| rules.lists.clone()));
+        let Some(ListRules { need, names_at, .. }) = lists else { return Ok(BTreeSet::new()) };
+        let mut newest_files = BTreeSet::new();
+        let mut similar = BTreeSet::new();
+        for list in &need {
+            let sha256 = self.log.read(|state| Some(state.lists.known().get(list)?.sha256));
+            let unread = || StoreError::Unavailable(format!("nobody has read the list {list}"));
+            let sha256 = sha256.ok_or_else(unread)?;
+            similar.extend(matches(list, &*self.names(list, sha256)?, person, names_at));
+            newest_files.insert(sha256);
+        }
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        loaded.retain(|sha256, _| newest_files.contains(sha256));
+        Ok(similar)
+    }
+
+    /// Returns the people that are known as a subject, and the matches that officers haven't dismissed. Blocks.
+    pub(crate) fn compare(
+        &self,
+        store: &Store,
+        subject: SubjectId,
+    ) -> Result<(Vec<Person>, BTreeSet<Match>), StoreError> {
+        let (known_as, dismissed_entries) = people(store, subject)?;
+        let mut similar = BTreeSet::new();
+        for person in &known_as {
+            similar.extend(self.matches(person)?);
+        }
+        similar.retain(|listed| !dismissed_entries.contains(&listed.entry));
+        Ok((known_as, similar))
+    }
+
+    fn names(&self, list: &Label, sha256: Digest) -> Result<Arc<Names>, StoreError> {
+        let mut loaded = self.loaded.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(names) = loaded.get(&sha256) {
+            return Ok(Arc::clone(names));
+        }
+        let names = Arc::new(Names::of(&read_list_file(&self.folder, list, sha256)?));
+        loaded.insert(sha256, Arc::clone(&names));
+        Ok(names)
+    }
+}
+
+/// The people that are known as one subject, and the entries of lists of which officers said that they are
+/// somebody else. What is stored for the travel rule counts only if no person is stored for the identity.
+pub fn people(
+    store: &Store,
+    subject: SubjectId,
+) -> Result<(Vec<Person>, BTreeSet<String>), StoreError> {
+    let mut people = Vec::new();
+    let mut dismissed_entries = BTreeSet::new();
+    for purpose in [Purpose::Identity, Purpose::TravelRule] {
+        if !people.is_empty() {
+            break;
+        }
+        // Not what is known about payments: clients have thousands of them.
+        for (_, record) in store.records_about(subject, purpose, GENERAL)? {
+            if record.head.kind == Kind::Person {
+                people.push(record.read()?);
+            } else if record.head.kind == Kind::NotListed {
+                dismissed_entries.extend(record.read::<NotListed>()?.entries);
+            }
+        }
+    }
+    dismissed_entries.retain(|entry| !entry.ends_with(INCOMPLETE));
+    let records = people.clone();
+    people.retain(|person| !records.iter().any(|record| completes(record, person)));
+    Ok((people, dismissed_entries))
+}
+
+/// Whether one record says the same as another and has more names, such as one in Latin letters. Records can't be
+/// changed, so whoever completes a name stores the person again.
+fn completes(new: &Person, old: &Person) -> bool {
+    new.names.len() > old.names.len()
+        && old.names.iter().all(|name| new.names.contains(name))
+        && (new.born, new.is_company) == (old.born, old.is_company)
+}
+
+/// Lets the running server compare a new person's names with all lists, within a minute.
+pub(crate) fn compare_names(desk: &Desk, subject: SubjectId) -> Result<(), StoreError> {
+    desk.tray(NEW_NAMES_FOLDER).put(subject, "")
+}
+
+/// Compares the next subjects after this one with names on a list. Returns the last of them, or `None` at the end, and
+/// those whom people must look at. Blocks.
+pub fn compare_next(
+    store: &Store,
+    after: Option<SubjectId>,
+    list: &Label,
+    names: &Names,
+    names_at: u8,
+) -> Result<(Option<SubjectId>, BTreeSet<SubjectId>), StoreError> {
+    let subjects = store.subjects(after)?;
+    let mut similar = BTreeSet::new();
+    for subject in &subjects {
+        let (known_as, dismissed_entries) = people(store, *subject)?;
+        let matched = known_as.iter().flat_map(|person| matches(list, names, person, names_at));
+        if matched.filter(|matched| !dismissed_entries.contains(&matched.entry)).count() > 0 {
+            similar.insert(*subject);
+        }
+    }
+    Ok((subjects.last().copied(), similar))
+}
+
+/// The job that compares names. Its items are new people and lists.
+pub struct NameWatch {
+    pub custody: Custody,
+    pub index: NameIndex,
+    pub desk: Desk,
+}
+
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum NameItem {
+    New(SubjectId),
+    List(Label),
+}
+
+/// How far everybody was compared with what is new in a list.
+#[derive(Default)]
+pub struct ListProgress {
+    /// The list's file. With another one, everybody is compared again.
+    file: Option<Digest>,
+    after: Option<SubjectId>,
+    new: Option<Arc<Names>>,
+    similar: BTreeSet<SubjectId>,
+}
+
+impl fmt::Display for NameItem {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::New(subject) => subject.fmt(f),
+            Self::List(list) => list.fmt(f),
+        }
+    }
+}
+
+fn review_alarm(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
+    let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
+    let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
+    let action = "see `strongroom compliance data names SUBJECT`, and freeze the client or order that \
+                  it is somebody else";
+    Wait::new(reason).alarm(Role::Compliance, action)
+}
+
+impl NameWatch {
+    /// Compares a new person with all lists.
+    async fn new_name(&self, subject: SubjectId) -> Result<Next, StepError> {
+        let index = self.index.clone();
+        let (known_as, similar) =
+            self.desk.run(move |desk| index.compare(&desk.store, subject)).await?;
+        if !similar.is_empty() {
+            return Ok(Next::Wait(review_alarm(&[subject].into(), "listed ones")));
+        }
+        let client = self.desk.run(move |desk| desk.store.client_of(subject)).await?;
+        let is_known = !known_as.is_empty();
+        // Owners and others around the client also have names, but only the client can be admitted.
+        if let Some(client) =
+            client.filter(|client| is_known && subject == SubjectId::from(*client))
+        {
+            self.admit(client).await?;
+        }
+        // Last, so that a crash repeats all of this instead of leaving it out.
+        self.desk.tray(NEW_NAMES_FOLDER).remove(subject)?;
+        Ok(Next::Done)
+    }
+
+    /// Gives a new client the lowest class, if the policy lets this server do so.
+    async fn admit(&self, client: ClientId) -> Result<(), StepError> {
+        let custody = &self.custody;
+        let now = custody.now();
+        let status = custody.read(|state| {
+            let rules = rules(state)?.clients.as_ref()?;
+            let review_by = now.plus_seconds(rules.server_admits_for_s?);
+            let class = rules.classes.first()?.clone();
+            let is_new = state.clients.status(client).is_none();
+            is_new.then_some(ClientStatus::Active { class, review_by })
+        });
+        match status {
+            Some(status) => custody.admit(client, status).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Compares the next people with what is new in a list.
+    async fn list(&self, list: &Label, progress: &mut ListProgress) -> Result<Next, StepError> {
+        let wanted = self.custody.read(|state| {
+            let sha256 = state.lists.known().get(list)?.sha256;
+            Some((sha256, rules(state)?.lists.names_at))
+        });
+        let Some((sha256, names_at)) = wanted else { return Ok(Next::Done) };
+        let compared_lists = self.desk.tray(COMPARED_LISTS_FOLDER);
+        let done = format!("{sha256} {}", comparison_settings(names_at));
+        let before = compared_lists.get(list)?.unwrap_or_default();
+        if before == done {
+            return Ok(Next::Done);
+        }
+        if progress.file != Some(sha256) {
+            *progress = ListProgress { file: Some(sha256), ..ListProgress::default() };
+        }
+        let label = list.clone();
+        let after = progress.after;
+        let prepared = progress.new.clone();
+        let folder = self.index.folder.clone();
+        let comparison = self.desk.run(move |desk| {
+            let new = match prepared {
+                Some(new) => new,
+                None => Arc::new(new_names(&folder, &label, &before, sha256, names_at)?),
+            };
+            Ok((compare_next(&desk.store, after, &label, &new, names_at)?, new))
+        });
+        let ((until, similar), new) = comparison.await?;
+        progress.similar.extend(similar);
+        if until.is_some() {
+            (progress.new, progress.after) = (Some(new), until);
+            return Ok(Next::Continue);
+        }
+        let similar = std::mem::take(progress).similar;
+        if !similar.is_empty() {
+            // Everybody is compared again, until officers have decided about all of them.
+            let again = self.custody.now().plus_seconds(REVIEW_INTERVAL_S);
+            let alarm = review_alarm(&similar, &format!("new ones on the list {list}"));
+            return Ok(Next::Wait(alarm.until(again)));
+        }
+
+        // Only now, so that everybody is compared from the beginning after a restart in between.
+        compared_lists.put(list, done)?;
+        Ok(Next::Done)
+    }
+}
+
+/// Identifies how names were compared. If it changes, everybody is compared with whole lists again.
+fn comparison_settings(names_at: u8) -> String {
+    format!("{names_at} {COMPARISON_VERSION}")
+}
+
+/// The names on a list that are new since everybody was compared. If that was in another way, all of them.
+fn new_names(
+    folder: &Path,
+    list: &Label,
+    before: &str,
+    sha256: Digest,
+    names_at: u8,
+) -> Result<Names, StoreError> {
+    let newest = read_list_file(folder, list, sha256)?;
+    let compared =
+        before.split_once(' ').filter(|(_, before)| *before == comparison_settings(names_at));
+    let compared =
+        compared.and_then(|(sha256, _)| read_list_file(folder, list, sha256.parse().ok()?).ok());
+    let Some(compared) = compared else { return Ok(Names::of(&newest)) };
+    let compared_entries: BTreeMap<_, _> =
+        compared.entries.iter().map(|entry| (entry.id.as_str(), entry)).collect();
+    let mut new = newest;
+    new.entries.retain(|entry| {
+        compared_entries.get(entry.id.as_str()).is_none_or(|compared| *compared != entry)
+    });
+    Ok(Names::of(&new))
+}
+
+impl Job for NameWatch {
+    const NAME: &'static str = "names";
+    const STEP_TIMEOUT: Duration = Duration::from_mins(10);
+    type Item = NameItem;
+    type Memory = ListProgress;
+
+    fn items(&self) -> Vec<NameItem> {
+        let people = self.desk.tray(NEW_NAMES_FOLDER).scan().into_iter().map(NameItem::New);
+        people.chain(self.custody.read(needed_lists).into_iter().map(NameItem::List)).collect()
+    }
+
+    fn woken_by(&self, wakeup: Wakeup) -> Vec<NameItem> {
+        match wakeup {
+            Wakeup::Entry(Stream::Lists) => self.items(),
+            Wakeup::Entry(_) | Wakeup::Block(_) | Wakeup::Signers => Vec::new(),
+        }
+    }
+
+    async fn step(&self, item: &NameItem, progress: &mut ListProgress) -> Result<Next, StepError> {
+        match item {
+            NameItem::New(subject) => self.new_name(*subject).await,
+            NameItem::List(list) => self.list(list, progress).await,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Names, comparison_settings, matches, new_names, people};
+    use crate::{
+        journal::tests::store,
+        private::{Kind, NotListed, Person, Record, RecordHead, Swap, open_tables},
+    };
+    use std::fs;
+    use strongroom_domain::{ClientId, Digest, SubjectId, policy::Label, subjects::Purpose};
+    use strongroom_store::LogLocation;
+    use uuid::Uuid;
+
+    /// How alike two names must be, in per cent.
+    const NAMES_AT: u8 = 92;
+
+    /// They are read for each payment, and for everybody with each new list.
+    #[test]
+    fn names_are_read_without_documents() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(folder.path());
+        let client = ClientId(Uuid::from_u128(5));
+        let subject = SubjectId::from(client);
+        let purpose = Purpose::Identity;
+        let person = Person { names: vec!["Smith, Alice".to_owned()], ..Person::default() };
+        let named = Record::json(subject, purpose, Kind::Person, now, &person).unwrap();
+        store.add(client, &named, now).unwrap();
+        let head = RecordHead {
+            subject,
+            purpose,
+            kind: Kind::Document,
+            at: now,
+            file: None,
+            machine: None,
+        };
+        let passport = Record { head, content: vec![0; 100] };
+        let passport = store.add(client, &passport, now).unwrap().to_string();
+        // From now on, reading it is an error.
+        let place = LogLocation::Sqlite(folder.path().join("private.db"));
+        let mut tables = open_tables(&place).unwrap();
+        let rows = tables.list("record", "", 10).unwrap();
+        let (key, sealed) = rows.into_iter().find(|(key, _)| key.ends_with(&passport)).unwrap();
+        assert!(tables.swap(&[Swap { key, from: Some(sealed), to: Some(Vec::new()) }]).unwrap());
+        assert!(store.records(subject, purpose).is_err());
+        assert_eq!(people(&store, subject).unwrap().0, [person]);
+    }
+
+    #[test]
+    fn a_person_with_more_names_replaces_the_same_one_with_fewer() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(folder.path());
+        let client = ClientId(Uuid::from_u128(5));
+        let add = |names: &[&str], born| {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            let person = Person { names, born, ..Person::default() };
+            let record =
+                Record::json(client.into(), Purpose::Identity, Kind::Person, now, &person).unwrap();
+            store.add(client, &record, now).unwrap();
+            person
+        };
+        let other = add(&["هاشم بدر"], Some(1990));
+        add(&["هاشم بدر"], Some(1971));
+        let complete = add(&["Badr, Hashim", "هاشم بدر"], Some(1971));
+        let (known_as, _) = people(&store, client.into()).unwrap();
+        assert!(known_as.len() == 2 && known_as.contains(&complete) && known_as.contains(&other));
+    }
+
+    /// Somebody may be listed later, in Latin letters only.
+    #[test]
+    fn a_name_without_latin_letters_is_never_dismissed() {
+        let folder = tempfile::tempdir().unwrap();
+        let (store, _, now) = store(folder.path());
+        let client = ClientId(Uuid::from_u128(5));
+        let entries = ["un/incomplete-name", "un/unreadable-name", "un/7"].map(str::to_owned);
+        let dismissed = NotListed { entries: entries.into() };
+        let record =
+            Record::json(client.into(), Purpose::Identity, Kind::NotListed, now, &dismissed)
+                .unwrap();
+        store.add(client, &record, now).unwrap();
+        let (_, dismissed_entries) = people(&store, client.into()).unwrap();
+        assert!(dismissed_entries.iter().eq(["un/7", "un/unreadable-name"]));
+    }
+
+    #[test]
+    fn people_look_at_names_that_nobody_can_compare() {
+        let list = Label::try_from("un".to_owned()).unwrap();
+        let is_like = |names: &[&str]| {
+            let names = names.iter().map(|name| (*name).to_owned()).collect();
+            let person = Person { names, ..Person::default() };
+            !matches(&list, &Names::default(), &person, NAMES_AT).is_empty()
+        };
+        // The last one is in Unicode's private use area.
+        for unreadable in ["", "12345", "\u{e000}\u{e001}"] {
+            assert!(is_like(&[unreadable]) && is_like(&["Smith, Alice", unreadable]));
+        }
+        // Most listed people have only a name in Latin letters.
+        for incomplete in ["هاشم بدر", "Мария Иванова", "Smith, A."] {
+            assert!(is_like(&[incomplete]) && !is_like(&["Smith, Alice", incomplete]));
+        }
+        assert!(is_like(&[]));
+        assert!(!is_like(&["Smith, Alice", "Мария Иванова", "王小明"]));
+    }
+
+    #[test]
+    fn people_can_dismiss_names_that_are_short_in_latin_letters() {
+        let list = Label::try_from("un".to_owned()).unwrap();
+        for (name, entry) in [
+            ("O, Jun", "un/unreadable-name"),
+            ("C&A", "un/unreadable-name"),
+            ("V F Corporation", "un/unreadable-name"),
+            ("Мария Иванова", "un/incomplete-name"),
+        ] {
+            let person = Person { names: vec![name.to_owned()], ..Person::default() };
+            let similar = matches(&list, &Names::default(), &person, NAMES_AT);
+            assert!(similar.iter().map(|listed| listed.entry.as_str()).eq([entry]), "{name}");
+        }
+    }
+
+    #[test]
+    fn everybody_is_compared_only_with_what_is_new_in_a_list() {
+        let folder = tempfile::tempdir().unwrap();
+        let put = |text: &str| {
+            let sha256 = Digest::of(text.as_bytes());
+            fs::write(folder.path().join(sha256.to_string()), text).unwrap();
+            sha256
+        };
+        let text = include_str!("../../../common/sanctions/src/tests/un.xml");
+        let newest = put(text);
+        let earlier = put(&text.replace("BADEGE", "SOMEBODY"));
+        let list = Label::try_from("un".to_owned()).unwrap();
+        let is_like = |before: &str, name: &str| {
+            let names = new_names(folder.path(), &list, before, newest, NAMES_AT).unwrap();
+            let person = Person { names: vec![name.to_owned()], ..Person::default() };
+            !matches(&list, &names, &person, NAMES_AT).is_empty()
+        };
+        let new = "Badege, Éric";
+        let old = "Frank Kakolele Bwambale";
+        for before in [
+            "",
+            &format!("{earlier} {NAMES_AT}"),
+            &format!("{earlier} {}", comparison_settings(80)),
+        ] {
+            assert!(is_like(before, new) && is_like(before, old), "`{before}`");
+        }
+        let before = format!("{earlier} {}", comparison_settings(NAMES_AT));
+        assert!(is_like(&before, new) && !is_like(&before, old));
+    }
+}

@@ -45,7 +45,7 @@ mod clock;
 pub mod deadlines;
 pub mod deposits;
 #[cfg(test)]
-#[path = "../../tests/src/founding.rs"]
+#[path = "../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod jobs;
 mod lookup;

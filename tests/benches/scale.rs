@@ -30,7 +30,9 @@ use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
     protocol::{LogEntry, Order},
 };
+use strongroom_fixtures::long_log::{House, Size, live_a_year, write};
 use strongroom_ledger::{export::Reader, leaf_hash};
+use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
     follower::{Follower, JournalState, Pinned},
@@ -43,10 +45,6 @@ use strongroom_signer::{
 };
 use strongroom_signer_connection::codes::{Codes, Content};
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
-use strongroom_tests::{
-    custodian::quick_key,
-    long_log::{House, Size, live_a_year, write},
-};
 use uuid::Uuid;
 
 /// All keys and ids of the written logs come from it.

@@ -31,8 +31,8 @@ use frost_secp256k1_tr::{
 };
 use rand::rngs::OsRng;
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::withdrawals::{Withdrawals, raise_limit, signings};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::withdrawals::{Withdrawals, raise_limit, signings};
 
 /// Transfers on each network that are made one after the other.
 const ALONE: usize = 150;

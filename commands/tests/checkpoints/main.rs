@@ -7,7 +7,7 @@
     reason = "a test that cannot go on panics; the lints' exceptions for tests cover test functions only"
 )]
 
-#[path = "../../../tests/src/founding.rs"]
+#[path = "../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod publishing;
 mod restart;

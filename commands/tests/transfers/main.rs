@@ -12,7 +12,7 @@
 
 mod clearances;
 mod expiry;
-#[path = "../../../tests/src/founding.rs"]
+#[path = "../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod house;
 mod institution;

@@ -50,7 +50,7 @@ mod policy;
 mod programs;
 mod properties;
 mod reorgs;
-#[path = "../../../tests/src/repetitions.rs"]
+#[path = "../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 mod reserves;
 mod resumption;

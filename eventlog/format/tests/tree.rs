@@ -7,7 +7,7 @@
     reason = "helpers of tests fail as tests do"
 )]
 
-#[path = "../../../tests/src/repetitions.rs"]
+#[path = "../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 
 use strongroom_ledger::tree::{

@@ -10,7 +10,7 @@
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
 #![expect(clippy::float_arithmetic, reason = "rates and ratios")]
 
-#[path = "../../../tests/src/postgres.rs"]
+#[path = "../../testkit/src/postgres.rs"]
 mod cluster;
 mod workload;
 

@@ -9,7 +9,7 @@
 #![expect(clippy::print_stdout, reason = "it reports on standard output")]
 #![expect(clippy::float_arithmetic, clippy::cast_precision_loss, reason = "rates and ratios")]
 
-#[path = "../../../tests/src/postgres.rs"]
+#[path = "../../testkit/src/postgres.rs"]
 mod cluster;
 
 use std::sync::Arc;

@@ -12,6 +12,7 @@
 mod copying;
 mod key_values;
 mod memory;
+pub mod postgres;
 mod tree;
 mod whole_log;
 

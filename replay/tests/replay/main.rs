@@ -8,7 +8,7 @@
 
 mod balancing;
 mod book;
-#[path = "../../../tests/src/postgres.rs"]
+#[path = "../../../eventlog/testkit/src/postgres.rs"]
 mod cluster;
 mod comparing;
 mod enclaves;

@@ -29,7 +29,7 @@ mod cost;
 #[path = "../../../tests/tests/e2e/hostile/forge.rs"]
 #[allow(dead_code, reason = "the tests use the rest of it")]
 mod forge;
-#[path = "../../../tests/src/founding.rs"]
+#[path = "../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod growth;
 mod keys;

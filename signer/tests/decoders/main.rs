@@ -15,7 +15,7 @@
 #[path = "../../fuzz/src/decoders/mod.rs"]
 mod decoders;
 mod lengths;
-#[path = "../../../tests/src/repetitions.rs"]
+#[path = "../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 mod seeds;
 

@@ -10,7 +10,7 @@
 
 mod cosigning;
 mod covering;
-#[path = "../../../tests/src/founding.rs"]
+#[path = "../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod full_disk;
 mod resuming;

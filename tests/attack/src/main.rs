@@ -21,7 +21,7 @@ mod chain;
 mod contracts;
 mod disguise;
 mod episode;
-#[path = "../../src/founding.rs"]
+#[path = "../../fixtures/src/founding.rs"]
 mod founding;
 mod heist;
 mod injection;

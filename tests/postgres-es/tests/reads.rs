@@ -1,7 +1,7 @@
 //! postgres-es 0.5, a library of others for event sourcing, reads the events of a log on PostgreSQL, and its views live
 //! beside it. Never writes to the log: the database refuses it.
 
-#[path = "../../src/postgres.rs"]
+#[path = "../../../eventlog/testkit/src/postgres.rs"]
 mod cluster;
 
 use std::process::Command;

@@ -8,15 +8,15 @@ use std::process::{Child, Command, Stdio};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_ledger::Digest;
+use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
+use strongroom_sandbox::journey::{Payment, amounts};
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
     ReadLog as _, SqliteAudit, SqliteLog,
 };
 use strongroom_test_log::BlockingAudit as _;
+use strongroom_test_log::postgres::Cluster;
 use strongroom_test_log::{append_payloads, long_payload};
-use strongroom_tests::deployment::{Deployment, Networks, Programs, ServerProcess};
-use strongroom_tests::journey::{Payment, amounts};
-use strongroom_tests::postgres::Cluster;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

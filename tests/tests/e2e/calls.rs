@@ -7,9 +7,9 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_domain::{AccountId, Asset, Network};
-use strongroom_tests::deployment::{Client, Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, SETTLED, TIMEOUT, text};
-use strongroom_tests::regtest::{
+use strongroom_sandbox::deployment::{Client, Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, SETTLED, TIMEOUT, text};
+use strongroom_sandbox::regtest::{
     Anvil, COIN, ISSUED_COIN, Mode, ROUTER, STAKING_POOL, VAULT, WRAPPED_ETHER,
 };
 

@@ -2,8 +2,8 @@
 //! the blocks are those of a test node. An output with tokens also has ADA there, so it is credited as two deposits.
 
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{ALONG, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{ALONG, FINAL, Payment, TIMEOUT, amounts, text};
 
 use super::spine::the_audit_agrees;
 

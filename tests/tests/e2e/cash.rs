@@ -5,8 +5,8 @@
 use serde_json::json;
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, amounts, text};
 
 use super::spine::the_audit_agrees;
 

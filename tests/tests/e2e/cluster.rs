@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Client, Deployment, Networks, ServerProcess};
-use strongroom_tests::journey::{TIMEOUT, text};
-use strongroom_tests::patroni::{NODES, Patroni, wait_for};
+use strongroom_sandbox::deployment::{Client, Deployment, Networks, ServerProcess};
+use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::patroni::{NODES, Patroni, wait_for};
 use uuid::Uuid;
 
 const KILLS: usize = 20;

@@ -8,8 +8,8 @@
 use crate::changes::House;
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks, OutsideWitness};
-use strongroom_tests::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, OutsideWitness};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 
 #[test]
 fn with_too_few_witnesses_only_signing_stops() {

@@ -10,9 +10,9 @@ use std::time::{Duration, Instant};
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::{Devnet, Emulator, LightningNetwork};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::{Devnet, Emulator, LightningNetwork};
 
 /// A deployment with one funded wallet. Each payment goes to a different address.
 struct Walk {

@@ -5,8 +5,8 @@
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::key::Protocol;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 
 const NETWORK: Network = Network::ETHEREUM_DEV;
 

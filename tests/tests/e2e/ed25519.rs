@@ -4,8 +4,8 @@
 use serde_json::{Value, json};
 use std::io::Write as _;
 use std::process::Stdio;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// Runs a signer's command with typed input.
 fn at_desk(strongroom: &Deployment, signer: usize, arguments: &[&str], typed: &str) {

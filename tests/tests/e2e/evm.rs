@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, amounts, text};
-use strongroom_tests::regtest::COIN;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::regtest::COIN;
 
 use super::{spine::the_audit_agrees, tokens::a_token_is_deposited_and_withdrawn};
 

@@ -7,11 +7,11 @@ use std::time::SystemTime;
 
 use serde_json::{Value, json};
 use strongroom_domain::{Date, Network};
-use strongroom_tests::approving::{Orders, serve_orders};
-use strongroom_tests::deployment::{
+use strongroom_sandbox::approving::{Orders, serve_orders};
+use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, Exchange, MAX_ETHER_A_DAY, Networks,
 };
-use strongroom_tests::journey::{TIMEOUT, address_of_nobody, amounts, text};
+use strongroom_sandbox::journey::{TIMEOUT, address_of_nobody, amounts, text};
 
 use super::spine::the_audit_agrees;
 

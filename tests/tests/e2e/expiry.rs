@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 
 #[test]
 fn an_unsigned_transfer_that_expires_releases_its_hold() {

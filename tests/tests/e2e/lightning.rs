@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use serde_json::Value;
 use strongroom_domain::Network;
-use strongroom_tests::approving::ApprovingPrograms;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::LightningNetwork;
+use strongroom_sandbox::approving::ApprovingPrograms;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::LightningNetwork;
 
 use super::spine::the_audit_agrees;
 

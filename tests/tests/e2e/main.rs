@@ -58,7 +58,6 @@ mod overload;
 #[cfg(test)]
 mod programs;
 #[cfg(test)]
-mod quick_start;
 #[cfg(test)]
 mod regulator;
 #[cfg(test)]

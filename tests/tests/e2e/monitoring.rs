@@ -6,9 +6,9 @@ use std::sync::mpsc;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::serve_json;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::serve_json;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const MONITORING: &str =

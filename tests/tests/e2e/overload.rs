@@ -8,11 +8,11 @@ use std::sync::{Arc, Mutex};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::logged::events;
 use strongroom_store::{Position, SqliteAudit};
 use strongroom_test_log::BlockingAudit as _;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{TIMEOUT, text};
-use strongroom_tests::logged::events;
 
 /// The server's limit of simultaneous requests.
 const IN_FLIGHT: usize = 16;

@@ -4,7 +4,7 @@ use crate::changes::House;
 use serde_json::{Value, json};
 use std::{fs, io::Write as _, path::Path};
 use strongroom_domain::Digest;
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::journey::TIMEOUT;
 
 fn sha256(file: &Path) -> String {
     Digest::of(&fs::read(file).unwrap()).to_string()

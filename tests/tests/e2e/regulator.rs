@@ -2,9 +2,9 @@
 //! answers when the institution doesn't, and notices when the institution shows it another log.
 
 use strongroom_domain::{Network, Timestamp};
-use strongroom_tests::deployment::{Deployment, Networks, Regulator};
-use strongroom_tests::journey::amounts;
-use strongroom_tests::postgres::Cluster;
+use strongroom_sandbox::deployment::{Deployment, Networks, Regulator};
+use strongroom_sandbox::journey::amounts;
+use strongroom_test_log::postgres::Cluster;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const POSITIONS: &str = "SELECT account, amount, entry FROM positions ORDER BY account";

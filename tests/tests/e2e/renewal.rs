@@ -10,16 +10,16 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_ledger::{Checkpoint, Note, WitnessPolicy};
+use strongroom_sandbox::{
+    deployment::{Deployment, Networks},
+    journey::{Payment, amounts, text},
+};
 use strongroom_secrets::{Existing, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use strongroom_signer::{consumption::Record, journal::Journal};
 use strongroom_signer_connection::TlsKey;
 use strongroom_store::{Head, SqliteAudit};
 use strongroom_test_log::BlockingAudit as _;
-use strongroom_tests::{
-    deployment::{Deployment, Networks},
-    journey::{Payment, amounts, text},
-};
 
 use super::hostile::link::Link;
 

@@ -8,10 +8,10 @@ use std::process::Command;
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network};
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{TIMEOUT, amounts};
-use strongroom_tests::regtest::COIN;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{TIMEOUT, amounts};
+use strongroom_sandbox::regtest::COIN;
 
 fn shown(path: &Path) -> String {
     path.display().to_string()

@@ -6,10 +6,10 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use strongroom_domain::{Bytes, Network, protocol::SignedHead};
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
 use strongroom_signer::{consumption::Record, journal::Journal};
 use strongroom_store::{Head, Position, SqliteAudit};
-use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

@@ -1,6 +1,6 @@
 //! `make rob`: the visitor has the server and nothing else, and the referee sees coins leave.
 
-use strongroom_tests::deployment::{Deployment, Networks, Robbery};
+use strongroom_sandbox::deployment::{Deployment, Networks, Robbery};
 
 /// Ends with an error at the first line that fails. `OUTSIDE` is the deployment's folder.
 const VISIT: &str = r#"

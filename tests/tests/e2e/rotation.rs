@@ -4,8 +4,8 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::{FundsModel, Network};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, TIMEOUT, amounts, text};
 
 /// What the ledger has in a wallet of one asset: debits less credits.
 fn held(strongroom: &Deployment, wallet: &str) -> u128 {

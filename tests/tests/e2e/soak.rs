@@ -3,8 +3,8 @@
 
 use std::time::Duration;
 
-use strongroom_tests::soak::Soak;
-use strongroom_tests::soak::storm::FailureSettings;
+use strongroom_sandbox::soak::Soak;
+use strongroom_sandbox::soak::storm::FailureSettings;
 
 const SOAK: Soak = Soak {
     seed: 49,

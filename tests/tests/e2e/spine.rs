@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use k256::elliptic_curve::sec1::ToEncodedPoint as _;
 use serde_json::{Value, json};
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::journey::{Payment, amounts, fresh_key, text};
 use strongroom_secrets::{Sealer, read_secret};
-use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
-use strongroom_tests::journey::{Payment, amounts, fresh_key, text};
 
 /// A secret that is searched for wherever it mustn't be: where it is stored, and its bytes.
 type Canary = (String, Vec<u8>);

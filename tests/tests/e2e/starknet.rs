@@ -5,9 +5,9 @@
 //! a part of that payment's fee.
 
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, SETTLED, amounts, text};
-use strongroom_tests::regtest::Devnet;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, SETTLED, amounts, text};
+use strongroom_sandbox::regtest::Devnet;
 
 use super::spine::the_audit_agrees;
 

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::{APES, COIN, Mode, SILENT_COIN, SWORDS};
 
 use super::spine::the_audit_agrees;
 

@@ -2,9 +2,9 @@
 //! written after java-tron's.
 
 use strongroom_domain::{Asset, Network, key::Protocol};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Payment, amounts, text};
-use strongroom_tests::regtest::COIN;
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Payment, amounts, text};
+use strongroom_sandbox::regtest::COIN;
 
 use super::spine::the_audit_agrees;
 

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Client, Deployment, Networks, WAITS_ABOVE};
-use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Client, Deployment, Networks, WAITS_ABOVE};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

@@ -41,8 +41,8 @@ use std::time::{Duration, SystemTime};
 use strongroom_commands::Bus;
 use strongroom_commands::worker::{Worker, WorkerHandle};
 use strongroom_domain::Timestamp;
+use strongroom_fixtures::{founding, repetitions};
 use strongroom_store::ReadLog as _;
-use strongroom_tests::{founding, repetitions};
 use tokio::time::Instant;
 
 macro_rules! jobs {

@@ -35,7 +35,7 @@ use strongroom_domain::wallet::{Rotation, Wallet};
 use strongroom_domain::{
     Actor, Amount, Command, DifferenceId, Intent, KeyId, Network, ProposalId, TransferId,
 };
-use strongroom_tests::cursors::MemoryCursors;
+use strongroom_sandbox::cursors::MemoryCursors;
 use uuid::Uuid;
 
 /// A stand-in for a node, and where the server notes how far it has read.

@@ -19,10 +19,10 @@ use strongroom_domain::transfer::ReturnPurpose;
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Command, SignerId, TransferId};
 use strongroom_ledger::Position;
+use strongroom_sandbox::custodian::console;
 use strongroom_signer::order::{Signer, Visitors};
 use strongroom_signer::visit::{medium, screen::Screen};
 use strongroom_store::ReadLog as _;
-use strongroom_tests::custodian::console;
 use tempfile::TempDir;
 
 use crate::founding::label;

@@ -327,7 +327,7 @@ fn ceremony() -> Vec<Command> {
         }
     };
     let made = (0..SIGNERS).map(publish).chain((0..SIGNERS).map(confirm));
-    made.chain([strongroom_tests::founding::prove(KEY)]).collect()
+    made.chain([strongroom_fixtures::founding::prove(KEY)]).collect()
 }
 
 fn funding() -> Vec<Command> {

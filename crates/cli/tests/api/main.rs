@@ -20,7 +20,7 @@ mod observers;
 mod orders;
 mod pages;
 mod policy_cli;
-#[path = "../../../../tests/src/postgres.rs"]
+#[path = "../../../../eventlog/testkit/src/postgres.rs"]
 mod postgres;
 mod problems;
 mod programs;

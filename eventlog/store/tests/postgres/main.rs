@@ -10,7 +10,7 @@
 )]
 
 mod backup;
-#[path = "../../../../tests/src/postgres.rs"]
+#[path = "../../../testkit/src/postgres.rs"]
 mod cluster;
 mod conformance;
 mod kills;
@@ -18,7 +18,7 @@ mod opening;
 #[path = "../faults/random.rs"]
 mod random;
 mod refusals;
-#[path = "../../../../tests/src/repetitions.rs"]
+#[path = "../../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 mod replicas;
 mod restarts;

@@ -6,7 +6,7 @@
 //! and transfers: most functions take such a number `n`.
 
 pub(crate) mod founding;
-#[path = "../../../../tests/src/founding.rs"]
+#[path = "../../../../tests/fixtures/src/founding.rs"]
 mod shared;
 
 use ed25519_dalek::SigningKey;

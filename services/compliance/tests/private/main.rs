@@ -7,14 +7,14 @@
     reason = "clippy takes the parts of an integration test for product code"
 )]
 
-#[path = "../../../../tests/src/postgres.rs"]
+#[path = "../../../../eventlog/testkit/src/postgres.rs"]
 mod cluster;
 mod erasure;
 mod faults;
-#[path = "../../../../tests/src/founding.rs"]
+#[path = "../../../../tests/fixtures/src/founding.rs"]
 mod founding;
 mod orders;
-#[path = "../../../../tests/src/repetitions.rs"]
+#[path = "../../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 mod tables;
 

@@ -9,7 +9,7 @@
 #[path = "../../../../replay/tests/replay/book.rs"]
 #[expect(dead_code, reason = "the audit tool's tests use more of it")]
 mod book;
-#[path = "../../../../tests/src/postgres.rs"]
+#[path = "../../../../eventlog/testkit/src/postgres.rs"]
 mod cluster;
 mod reading;
 #[path = "../../../../replay/tests/replay/witnesses.rs"]

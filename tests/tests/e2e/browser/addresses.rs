@@ -1,8 +1,8 @@
 //! The three addresses that the quick start ends with, for somebody who has only its links.
 
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::deployment::ComplianceServer;
-use strongroom_tests::regtest::ports::port_or_another;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::ComplianceServer;
+use strongroom_sandbox::regtest::ports::port_or_another;
 
 use super::house::House;
 

@@ -1,8 +1,8 @@
 //! The task of an approver who gets a link at night, and has only a phone.
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::journey::Payment;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::journey::Payment;
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, ODD_AMOUNT, assert_fits};

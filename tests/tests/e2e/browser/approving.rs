@@ -3,9 +3,9 @@
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde_json::{Value, json};
-use strongroom_tests::browser::{Browser, Key, TamperingProxy, Window};
-use strongroom_tests::journey::text;
-use strongroom_tests::logged::events;
+use strongroom_sandbox::browser::{Browser, Key, TamperingProxy, Window};
+use strongroom_sandbox::journey::text;
+use strongroom_sandbox::logged::events;
 
 use super::house::{House, NETWORK, assert_fits};
 
@@ -118,7 +118,7 @@ fn a_page_with_an_altered_text_signs_nothing_that_counts() {
     let right = browser.find(form).unwrap().attribute("data-sha256").unwrap();
     let shown = browser.look("return document.querySelector('form.answer pre').textContent");
     let shown = shown.as_str().unwrap().to_owned();
-    let thief = strongroom_tests::journey::address_of_nobody(NETWORK);
+    let thief = strongroom_sandbox::journey::address_of_nobody(NETWORK);
     let altered = shown.replace(&payment.destination, &thief);
     assert_ne!(altered, shown);
     let other = strongroom_domain::Digest::of(altered.as_bytes()).to_string();

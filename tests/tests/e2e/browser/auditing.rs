@@ -1,8 +1,8 @@
 //! Two whole tasks: an officer freezes a client by name, and an auditor finds that in the log, verifies it, and exports
 //! the freezes.
 
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::house::{House, NETWORK, assert_fits};
 

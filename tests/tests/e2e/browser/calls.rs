@@ -1,9 +1,9 @@
 //! People request, approve and follow calls of a contract that accepts every call, and does nothing.
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, address_of_nobody, text};
-use strongroom_tests::regtest::COIN;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, text};
+use strongroom_sandbox::regtest::COIN;
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, NETWORK, assert_fits};

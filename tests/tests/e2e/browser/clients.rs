@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::key::Protocol;
-use strongroom_tests::browser::{Browser, Window};
+use strongroom_sandbox::browser::{Browser, Window};
 
 use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
 

@@ -1,8 +1,8 @@
 //! An auditor reads the pages about compliance, and verifies receipts in the browser. An administrator may read nothing
 //! about funds.
 
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 use super::house::{House, assert_fits};
 

@@ -2,8 +2,8 @@
 
 use serde_json::Value;
 use strongroom_domain::Amount;
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::house::{House, NETWORK, assert_fits};
 

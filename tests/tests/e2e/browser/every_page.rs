@@ -4,8 +4,8 @@
 use std::path::PathBuf;
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::{Payment, TIMEOUT};
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::journey::{Payment, TIMEOUT};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, NETWORK, ODD_AMOUNT, sideways_scrolling};

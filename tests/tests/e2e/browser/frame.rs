@@ -1,7 +1,7 @@
 //! What all pages have in common: headers, layout and keyboard use. Nobody is signed in.
 
 use strongroom_pages::{assets, format::copyable_address};
-use strongroom_tests::browser::{Browser, Key, Window};
+use strongroom_sandbox::browser::{Browser, Key, Window};
 
 use super::house::{House, assert_fits};
 

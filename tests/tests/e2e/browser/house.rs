@@ -1,9 +1,9 @@
 //! A deployment, and the steps after which its people can use a browser.
 
 use strongroom_domain::{Network, key::Protocol};
-use strongroom_tests::browser::{Browser, Key};
-use strongroom_tests::deployment::{Deployment, Networks, Person};
-use strongroom_tests::journey::{FINAL, Payment, TIMEOUT, amounts};
+use strongroom_sandbox::browser::{Browser, Key};
+use strongroom_sandbox::deployment::{Deployment, Networks, Person};
+use strongroom_sandbox::journey::{FINAL, Payment, TIMEOUT, amounts};
 
 /// The network of all payments.
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;

@@ -1,7 +1,7 @@
 //! A newcomer sees how much is held, creates a wallet, and renames it.
 
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 use super::house::{House, NETWORK, ODD_AMOUNT, assert_fits};
 

@@ -2,8 +2,8 @@
 //! the session ends, with two tabs and the back button.
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::{FINAL, text};
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::journey::{FINAL, text};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, NETWORK, assert_fits};

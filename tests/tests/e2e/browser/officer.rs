@@ -2,8 +2,8 @@
 //! does each alone, after signing in again.
 
 use serde_json::{Value, json};
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::house::{House, assert_fits};
 

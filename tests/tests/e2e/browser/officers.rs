@@ -7,9 +7,9 @@ use std::time::Instant;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::{Client, ComplianceServer, Deployment, Networks, ORACLE};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
 use tempfile::TempDir;
 
 use super::house::assert_fits;

@@ -1,7 +1,7 @@
 //! An operations manager requests a withdrawal for one of 36 clients, finds it again, and copies its address.
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Window};
+use strongroom_sandbox::browser::{Browser, Window};
 
 use super::house::House;
 

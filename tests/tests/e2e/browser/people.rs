@@ -1,6 +1,6 @@
 //! A new approver gets from an invitation to an approval key, with the pages alone.
 
-use strongroom_tests::browser::{Browser, Window};
+use strongroom_sandbox::browser::{Browser, Window};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, assert_fits};

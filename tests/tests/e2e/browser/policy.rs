@@ -3,8 +3,8 @@
 
 use serde_json::json;
 use strongroom_pages::format::network_name;
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::house::{House, NETWORK};
 

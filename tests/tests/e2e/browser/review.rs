@@ -1,9 +1,9 @@
 //! Two compliance officers decide about a deposit from a listed sender. They sign in only at the compliance server.
 
 use serde_json::json;
-use strongroom_tests::browser::{Browser, Window};
-use strongroom_tests::deployment::ComplianceServer;
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::browser::{Browser, Window};
+use strongroom_sandbox::deployment::ComplianceServer;
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, assert_fits};

@@ -9,11 +9,11 @@ use strongroom_domain::{
     signer::{Running, Visited},
     statement,
 };
+use strongroom_fixtures::founding::{label, public, sign};
+use strongroom_sandbox::browser::{Browser, Key, Window};
+use strongroom_sandbox::deployment::Desk;
+use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_signer_connection::codes::{Codes, Content, Scan};
-use strongroom_tests::browser::{Browser, Key, Window};
-use strongroom_tests::deployment::Desk;
-use strongroom_tests::founding::{label, public, sign};
-use strongroom_tests::journey::{TIMEOUT, text};
 use uuid::Uuid;
 
 use super::{

@@ -1,6 +1,6 @@
 //! An approver chooses several withdrawals, and signs once.
 
-use strongroom_tests::browser::{Browser, Window};
+use strongroom_sandbox::browser::{Browser, Window};
 
 use super::approving::ONE_ALGORITHM;
 use super::house::{House, NETWORK, assert_fits};

@@ -4,8 +4,8 @@
 use super::House;
 use serde_json::{Value, json};
 use std::path::Path;
-use strongroom_tests::deployment::Person;
-use strongroom_tests::journey::{FINAL, TIMEOUT, text};
+use strongroom_sandbox::deployment::Person;
+use strongroom_sandbox::journey::{FINAL, TIMEOUT, text};
 
 /// The output of a command: its JSON answers, and its error text.
 struct CommandOutput {

@@ -8,7 +8,7 @@
 use super::House;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::journey::TIMEOUT;
 
 /// The events after which a process is killed, and how many of them.
 const POINTS: [(&str, usize); 4] = [

@@ -7,7 +7,7 @@
 use super::House;
 use serde_json::json;
 use std::time::{Duration, Instant};
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 #[test]
 fn a_key_is_refreshed_and_a_new_signer_replaces_a_dead_one() {

@@ -13,9 +13,9 @@ mod stolen;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
-use strongroom_tests::logged::{LoggedEvent, events};
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::logged::{LoggedEvent, events};
 
 /// A Strongroom with a funded Litecoin wallet, and a destination that its policy allows.
 pub(super) struct House {

@@ -7,8 +7,8 @@ use std::fmt::Write as _;
 use std::io::{Read as _, Write as _};
 use std::process::{Child, Command, Stdio};
 use std::sync::mpsc::{Receiver, channel};
-use strongroom_tests::deployment::SignerProcess;
-use strongroom_tests::journey::{TIMEOUT, text};
+use strongroom_sandbox::deployment::SignerProcess;
+use strongroom_sandbox::journey::{TIMEOUT, text};
 
 /// A command in a terminal, which util-linux's `script` provides.
 struct Terminal {

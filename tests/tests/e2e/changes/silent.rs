@@ -3,7 +3,7 @@
 
 use super::House;
 use serde_json::json;
-use strongroom_tests::journey::text;
+use strongroom_sandbox::journey::text;
 
 #[test]
 fn a_key_change_with_a_silent_holder_fails_with_its_name() {

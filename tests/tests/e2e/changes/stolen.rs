@@ -9,8 +9,8 @@ use serde_json::json;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use strongroom_tests::deployment::SignerProcess;
-use strongroom_tests::journey::{FINAL, TIMEOUT, text};
+use strongroom_sandbox::deployment::SignerProcess;
+use strongroom_sandbox::journey::{FINAL, TIMEOUT, text};
 
 /// Combines two shares by Shamir's scheme (interpolation at 0) and returns x of the public key.
 fn key_of(shares: [&Opened; 2]) -> Vec<u8> {

@@ -7,11 +7,11 @@ use std::{
     process::{Command, Stdio},
 };
 
-use strongroom_signer_connection::codes::{Codes, Content};
-use strongroom_tests::{
+use strongroom_sandbox::{
     deployment::{Desk, Hsm},
     journey::text,
 };
+use strongroom_signer_connection::codes::{Codes, Content};
 use tempfile::TempDir;
 
 use super::{camera, terminal::Terminal};

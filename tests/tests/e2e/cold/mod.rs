@@ -14,7 +14,7 @@ use std::{
 use machine::{Decide, SignerMachine, show_signed, sign};
 use serde_json::{Value, json};
 use strongroom_domain::{Asset, Network, wallet::Tier};
-use strongroom_tests::{
+use strongroom_sandbox::{
     deployment::{Client, Deployment, Desk, Networks},
     journey::{Payment, TIMEOUT, amounts, text},
     regtest::COIN,

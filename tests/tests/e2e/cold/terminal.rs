@@ -8,7 +8,7 @@ use std::{
     thread,
 };
 
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::journey::TIMEOUT;
 
 pub(super) struct Terminal {
     program: Child,

@@ -10,8 +10,8 @@ use serde_json::json;
 use std::sync::Arc;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{DepositId, Network, Position};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 use strongroom_store::ReadLog as _;
-use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core};
 
 async fn assert_all_credited_once(custody: &Custody, deposits: &[DepositId]) {
     for deposit in deposits {

@@ -14,7 +14,7 @@ use strongroom_domain::{
     AccountId, Actor, Address, Amount, Asset, Branch, Bytes, ClientId, Command, FundsModel, KeyId,
     LogId, Network, PersonId, ProposalId, SignerId, Timestamp, Token, Tokens, WalletId, next_path,
 };
-use strongroom_tests::founding::{self, evidence, public, sign};
+use strongroom_fixtures::founding::{self, evidence, public, sign};
 use uuid::Uuid;
 
 pub(super) fn clock() -> Timestamp {

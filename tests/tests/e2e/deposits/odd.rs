@@ -10,8 +10,8 @@ use strongroom_chains::ethereum::Chain;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{Network, deposit::Deposit};
 use strongroom_node_clients::{Credentials, Endpoint, EthereumNode};
+use strongroom_sandbox::regtest::{Anvil, COIN, serve_json};
 use strongroom_store::ReadLog as _;
-use strongroom_tests::regtest::{Anvil, COIN, serve_json};
 
 /// The proxy's answers to calls about each block.
 struct Oddities {

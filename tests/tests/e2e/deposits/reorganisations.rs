@@ -3,7 +3,7 @@
 
 use super::{CONFIRMATIONS, Custody, PAID, PAID_WEI, deposit_at_hash, deposit_of};
 use strongroom_domain::Network;
-use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_reorganisation_before_the_credit_delays_it() {

@@ -6,7 +6,7 @@
 
 use super::{CONFIRMATIONS, Custody, PAID_WEI, institution};
 use strongroom_domain::{AccountId, Amount, Asset, Network, State, deposit::Deposit};
-use strongroom_tests::regtest::{APES, Anvil, COIN, Mode, SILENT_COIN, SWORDS};
+use strongroom_sandbox::regtest::{APES, Anvil, COIN, Mode, SILENT_COIN, SWORDS};
 
 /// The client's balance of the token, and the wallet's.
 fn held(custody: &Custody) -> (u128, u128) {

@@ -8,12 +8,12 @@ use strongroom_domain::{
     key::Protocol,
     protocol::{PrivateMessage, Reply, Work},
 };
+use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::Secret;
 use strongroom_signer::{
     identity::Identity,
     sealing::{MessageContext, SealingPublic},
 };
-use strongroom_tests::custodian::quick_key;
 use uuid::Uuid;
 
 use super::{

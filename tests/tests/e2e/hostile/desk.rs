@@ -11,7 +11,7 @@ use strongroom_domain::key::{
 };
 use strongroom_domain::protocol::{Order, PrivateMessage, Reply, Work};
 use strongroom_domain::{Bytes, Command, KeyId, Network, PersonId, ProposalId};
-use strongroom_tests::deployment::Programs;
+use strongroom_sandbox::deployment::Programs;
 use uuid::Uuid;
 
 use super::forge::{clock, strange_address};

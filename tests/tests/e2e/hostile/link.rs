@@ -15,9 +15,9 @@ use strongroom_domain::{
     charter::TlsPublicKey,
     protocol::{LogEntry, Order, Reply, Work},
 };
+use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_signer::order::Signer;
 use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting};
-use strongroom_tests::deployment::SignerProcess;
 
 use super::{forge::Forge, offline::Unlocked};
 

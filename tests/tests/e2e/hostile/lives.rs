@@ -26,7 +26,7 @@ use super::governed::{agree, change_policy, enlarge_board};
 use super::link::commit;
 use super::transactions::{Custody, GAS_PRICE, TransferRequest, gas};
 use super::world::{HSM, World};
-use strongroom_tests::repetitions::part_or_all;
+use strongroom_fixtures::repetitions::part_or_all;
 
 /// Two hours ago, so that a transfer's whole life fits between then and now.
 pub(super) fn earlier() -> Timestamp {

@@ -90,4 +90,4 @@ mod witnesses;
 // The signers and the honest log with which each test begins.
 mod world;
 
-use strongroom_tests::founding;
+use strongroom_fixtures::founding;

@@ -9,11 +9,11 @@ use strongroom_domain::charter::{Enrolment, Link};
 use strongroom_domain::protocol::{Order, Reply};
 use strongroom_domain::{PersonId, SignerId};
 use strongroom_keystore::KeyStores;
+use strongroom_sandbox::custodian::console;
+use strongroom_sandbox::deployment::Hsm;
 use strongroom_signer::order::{Signer, VisitError, Visitors};
 use strongroom_signer::visit::medium::{MediumError, read};
 use strongroom_signer::visit::screen::Screen;
-use strongroom_tests::custodian::console;
-use strongroom_tests::deployment::Hsm;
 use tempfile::TempDir;
 
 use super::forge::Forge;

@@ -10,6 +10,10 @@ use std::{
 
 use strongroom_domain::{Digest, SignerId, charter};
 use strongroom_keystore::KeyStores;
+use strongroom_sandbox::{
+    custodian::quick_key,
+    deployment::{Programs, SignerProcess},
+};
 use strongroom_signer::{
     identity::{self, Identity},
     journal::Journal,
@@ -18,10 +22,6 @@ use strongroom_signer::{
     transport::PinnedServers,
 };
 use strongroom_signer_connection::TlsKey;
-use strongroom_tests::{
-    custodian::quick_key,
-    deployment::{Programs, SignerProcess},
-};
 
 use super::{forge::clock, link::Link};
 

@@ -10,7 +10,7 @@ use strongroom_domain::charter::{LogResumed, Resumption, ResumptionSignature};
 use strongroom_domain::freeze::{self, FreezeScope};
 use strongroom_domain::protocol::{Order, Reply};
 use strongroom_domain::{Command, FreezeId, Head, Network, Timestamp, TransferId, statement};
-use strongroom_tests::deployment::Programs;
+use strongroom_sandbox::deployment::Programs;
 use uuid::Uuid;
 
 use super::catalogue::answers;

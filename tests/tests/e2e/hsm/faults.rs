@@ -9,8 +9,8 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
-use strongroom_tests::deployment::Hang;
-use strongroom_tests::journey::TIMEOUT;
+use strongroom_sandbox::deployment::Hang;
+use strongroom_sandbox::journey::TIMEOUT;
 
 use super::pool::{COPY, HsmPool, MAKER, token};
 

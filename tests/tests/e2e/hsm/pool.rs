@@ -5,8 +5,8 @@ use std::path::PathBuf;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks, replicate};
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks, replicate};
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, amounts, text};
 
 pub(super) const NETWORK: Network = Network::ETHEREUM_DEV;
 
@@ -23,14 +23,14 @@ pub(super) struct HsmPool {
 
 /// The folder in which SoftHSM keeps a signer's token.
 pub(super) fn token(strongroom: &Deployment, signer: usize) -> PathBuf {
-    strongroom_tests::deployment::token(&strongroom.signers[signer])
+    strongroom_sandbox::deployment::token(&strongroom.signers[signer])
 }
 
 /// Gives the second signer an HSM with a copy of all that the maker's has, and restarts it. Keys that the maker creates
 /// later must be copied again.
 pub(super) fn give_twin(strongroom: &mut Deployment) {
     let of_maker = strongroom.signers[MAKER].hsm.clone().unwrap();
-    strongroom_tests::deployment::give_twin(&of_maker, &mut strongroom.signers[COPY]);
+    strongroom_sandbox::deployment::give_twin(&of_maker, &mut strongroom.signers[COPY]);
 }
 
 /// Creates a key that both HSMs have. The second one gets its copy only when the signer asks for it.

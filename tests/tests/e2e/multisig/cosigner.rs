@@ -9,7 +9,7 @@ use std::{
     process::{Command, Stdio},
 };
 
-use strongroom_tests::deployment::Programs;
+use strongroom_sandbox::deployment::Programs;
 
 use super::{House, NETWORK};
 

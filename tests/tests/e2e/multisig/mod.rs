@@ -18,7 +18,7 @@ use strongroom_domain::{
     AddressPath, Amount, Branch, Bytes, Intent, Network,
     wallet::{Coin, OutPoint},
 };
-use strongroom_tests::{
+use strongroom_sandbox::{
     deployment::Programs,
     regtest::{BitcoinRegtest, Core},
 };

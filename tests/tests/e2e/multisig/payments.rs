@@ -11,7 +11,7 @@ use std::{
     process::Stdio,
 };
 use strongroom_domain::Network;
-use strongroom_tests::{
+use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text},
     regtest::BitcoinRegtest as _,

@@ -12,7 +12,7 @@ use strongroom_node_clients::{
     ChainNode as _, Held, Items, NodeError, RejectionReason, ScanScope, Submission,
     TransactionStatus,
 };
-use strongroom_tests::regtest::{
+use strongroom_sandbox::regtest::{
     BITCOIN, BitcoinRegtest, CASH, CashNode, Core, LITECOIN, start_bitcoin,
 };
 

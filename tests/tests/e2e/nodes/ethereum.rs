@@ -6,7 +6,7 @@ use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
 use strongroom_node_clients::{
     ChainNode, EthereumNode, NodeError, RejectionReason, Submission, TransactionStatus,
 };
-use strongroom_tests::regtest::{Anvil, COIN};
+use strongroom_sandbox::regtest::{Anvil, COIN};
 
 const ETHER: u128 = 1_000_000_000_000_000_000;
 

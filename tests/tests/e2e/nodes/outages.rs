@@ -8,7 +8,7 @@ use strongroom_chains::{SignedTx, ethereum::Chain};
 use strongroom_node_clients::{
     BitcoinNode, Credentials, Endpoint, EthereumNode, NodeError, Submission,
 };
-use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 use super::taproot::Spender;
 

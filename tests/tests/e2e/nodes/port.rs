@@ -3,7 +3,7 @@
 
 use strongroom_chains::SignedTx;
 use strongroom_node_clients::{ChainNode, Submission, TransactionStatus};
-use strongroom_tests::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
+use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nodes_of_both_families_answer_through_the_port() {

@@ -12,7 +12,7 @@ use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, W
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
 use strongroom_node_clients::{RejectionReason, Submission, TransactionStatus};
-use strongroom_tests::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
+use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
 
 use super::cash;
 
@@ -76,8 +76,12 @@ impl Spender {
             output: vec![TxOut { value: Amount::from_sat(value), script_pubkey: to.clone() }],
         };
         if self.is_on_cash {
-            transaction.input[0].script_sig =
-                strongroom_tests::regtest::sign_cash(&self.keypair, &transaction, 0, &coin.output);
+            transaction.input[0].script_sig = strongroom_sandbox::regtest::sign_cash(
+                &self.keypair,
+                &transaction,
+                0,
+                &coin.output,
+            );
             return Spend(transaction);
         }
         let hash = SighashCache::new(&transaction)

@@ -9,9 +9,9 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use strongroom_domain::Network;
 use strongroom_domain::observation::ChainFact;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::{Anvil, serve_json};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::{Anvil, serve_json};
 
 use super::stolen_log::StolenLog;
 use super::{AlarmReceiver, await_signature, enrol_observer, wait_until};

@@ -12,9 +12,9 @@ use strongroom_domain::deposit::DepositSeen;
 use strongroom_domain::key::Protocol;
 use strongroom_domain::observation::ChainFact;
 use strongroom_domain::{Asset, DepositId, FundsModel, Network, Rule, SignatureKind};
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
-use strongroom_tests::regtest::{COIN, Emulator, Tron, Validator};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, TIMEOUT, amounts, text};
+use strongroom_sandbox::regtest::{COIN, Emulator, Tron, Validator};
 
 use super::stolen_log::StolenLog;
 use super::{AlarmReceiver, await_signature, enrol_observer};

@@ -13,9 +13,9 @@ use std::time::{Duration, Instant};
 
 use serde_json::json;
 use strongroom_domain::observation::ChainFact;
-use strongroom_tests::deployment::Deployment;
-use strongroom_tests::journey::{TIMEOUT, text};
-use strongroom_tests::regtest::serve_json;
+use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::journey::{TIMEOUT, text};
+use strongroom_sandbox::regtest::serve_json;
 
 /// The webhook of an observer's operator. It keeps the subjects of the alarms that were opened.
 struct AlarmReceiver(Arc<Mutex<Vec<String>>>);

@@ -9,9 +9,9 @@ use strongroom_domain::deposit::{BlockRef, Deposit, DepositSeen};
 use strongroom_domain::reserves::{Counted, OnChain};
 use strongroom_domain::transfer::{Abandoned, AttemptSigned, Confirmed, Lapsed};
 use strongroom_domain::{Actor, Amount, Command, DepositId, Digest, TransferId};
+use strongroom_sandbox::deployment::Deployment;
+use strongroom_sandbox::journey::FINAL;
 use strongroom_store::SqliteLog;
-use strongroom_tests::deployment::Deployment;
-use strongroom_tests::journey::FINAL;
 use tokio::runtime::Runtime;
 use uuid::Uuid;
 

@@ -3,9 +3,9 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Networks;
-use strongroom_tests::journey::text;
-use strongroom_tests::regtest::{BitcoinRegtest as _, Core};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::text;
+use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
 
 use super::{Desk, fee};
 

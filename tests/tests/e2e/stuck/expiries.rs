@@ -3,8 +3,8 @@
 //! could, so signers sign the next only when all before it have expired by their own clock.
 
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Networks;
-use strongroom_tests::journey::{amounts, text};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::{amounts, text};
 
 use super::{Desk, fee};
 

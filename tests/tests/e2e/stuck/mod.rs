@@ -10,8 +10,8 @@ mod receipts;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Networks};
-use strongroom_tests::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
+use strongroom_sandbox::deployment::{Deployment, Networks};
+use strongroom_sandbox::journey::{Custody, FINAL, Payment, SETTLED, TIMEOUT, amounts, text};
 
 /// A deployment with a funded wallet that treats an unconfirmed payment as stuck at once.
 struct Desk {

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Networks;
-use strongroom_tests::journey::{FINAL, amounts, text};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::{FINAL, amounts, text};
 
 use super::{Desk, fee};
 
@@ -16,7 +16,7 @@ fn has(desk: &Desk, transaction: &str) {
     let node = &desk.strongroom.networks.ethereum;
     let id = format!("0x{transaction}");
     while node.must("eth_getTransactionByHash", json!([id])).is_null() {
-        assert!(started.elapsed() < strongroom_tests::journey::TIMEOUT, "{id} did not come");
+        assert!(started.elapsed() < strongroom_sandbox::journey::TIMEOUT, "{id} did not come");
         std::thread::sleep(std::time::Duration::from_millis(20));
     }
 }

@@ -3,8 +3,8 @@
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Networks;
-use strongroom_tests::journey::{amounts, text};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::{amounts, text};
 
 use super::{Desk, fee};
 

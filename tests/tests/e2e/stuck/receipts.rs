@@ -2,8 +2,8 @@
 //! the same account on the chain, which can exist only once: the transfer's *receipt*.
 
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Networks;
-use strongroom_tests::journey::{amounts, text};
+use strongroom_sandbox::deployment::Networks;
+use strongroom_sandbox::journey::{amounts, text};
 
 use super::{Desk, fee};
 

@@ -12,8 +12,8 @@ use strongroom_domain::{
     signer::Quarantined,
     wallet::Tier,
 };
+use strongroom_sandbox::logged::events;
 use strongroom_signer_connection::TlsKey;
-use strongroom_tests::logged::events;
 use uuid::Uuid;
 
 use super::{

@@ -15,7 +15,7 @@ use strongroom_domain::{
     Refusal,
     protocol::{Order, Reply, SignerBroadcast, Work},
 };
-use strongroom_tests::repetitions::wants_all;
+use strongroom_fixtures::repetitions::wants_all;
 
 use super::rounds::ProtocolMessages;
 use super::world::World;

@@ -9,8 +9,8 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::Parser;
-use strongroom_tests::soak::Soak;
-use strongroom_tests::soak::storm::FailureSettings;
+use strongroom_sandbox::soak::Soak;
+use strongroom_sandbox::soak::storm::FailureSettings;
 
 /// Makes withdrawals while signers, HSMs and the server fail, and checks that none is lost.
 #[derive(Parser)]

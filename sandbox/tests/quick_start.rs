@@ -1,13 +1,19 @@
 //! The quick start as a new user runs it: in the background, followed by the other `make` targets and a withdrawal.
 
+#![expect(
+    clippy::unwrap_used,
+    clippy::indexing_slicing,
+    reason = "clippy treats helpers of an integration test as product code"
+)]
+
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::time::{Duration, Instant};
 
 use strongroom_domain::Network;
-use strongroom_tests::deployment::Desk;
-use strongroom_tests::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
+use strongroom_sandbox::deployment::Desk;
+use strongroom_sandbox::journey::{Custody, Payment, TIMEOUT, address_of_nobody, amounts, text};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

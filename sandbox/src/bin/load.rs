@@ -18,10 +18,10 @@ use std::time::{Duration, Instant};
 
 use clap::Parser;
 use strongroom_domain::Network;
-use strongroom_tests::approving::ApprovingPrograms;
-use strongroom_tests::deployment::{Deployment, Networks, SignerProcess};
-use strongroom_tests::regtest::LightningNetwork;
-use strongroom_tests::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
+use strongroom_sandbox::approving::ApprovingPrograms;
+use strongroom_sandbox::deployment::{Deployment, Networks, SignerProcess};
+use strongroom_sandbox::regtest::LightningNetwork;
+use strongroom_sandbox::withdrawals::{Withdrawals, broadcasts, confirmations, raise_limit};
 
 /// Measures how many withdrawals per second are broadcast after their request.
 #[derive(Parser)]

@@ -42,7 +42,7 @@ impl MemoryNode {
         }
         Self::start("mine", &json!([0]), |port| {
             let mut command = Command::new(tool("node"));
-            command.arg(repository.join("tests/src/regtest").join(name));
+            command.arg(repository.join("sandbox/src/regtest").join(name));
             command.arg(port.to_string()).arg(modules);
             command
         })

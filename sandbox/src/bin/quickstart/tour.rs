@@ -7,13 +7,13 @@ use std::time::{Duration, Instant};
 use serde_json::{Value, json};
 use strongroom_domain::policy::{CENTS, Valuation};
 use strongroom_domain::{Amount, Asset, Network, key::Protocol, observation::ChainFact};
-use strongroom_tests::deployment::{
+use strongroom_sandbox::deployment::{
     ComplianceServer, Deployment, EXCHANGE_PROGRAM, Exchange, FAST_OBSERVER_POLL, Networks,
 };
-use strongroom_tests::installed::{is_installed, repository_file};
-use strongroom_tests::invitations::Newcomers;
-use strongroom_tests::journey::{Custody, Payment, amounts, text};
-use strongroom_tests::regtest::{COIN, LightningNetwork, ports::port_or_another};
+use strongroom_sandbox::installed::{is_installed, repository_file};
+use strongroom_sandbox::invitations::Newcomers;
+use strongroom_sandbox::journey::{Custody, Payment, amounts, text};
+use strongroom_sandbox::regtest::{COIN, LightningNetwork, ports::port_or_another};
 use tokio::signal::unix::{SignalKind, signal};
 
 use crate::{Run, lifecycle};

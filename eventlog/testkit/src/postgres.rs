@@ -1,7 +1,7 @@
 //! A temporary PostgreSQL server for tests, from Debian's packages (`scripts/install`). It listens
 //! only on a Unix socket, and ends with its owner even if that is killed.
 //!
-//! Tests of other crates include this file as a module (`#[path]`), so it may use only `tempfile`.
+//! `tests/postgres-es` is a separate workspace and includes this file by path, so it may use only `tempfile`.
 
 #![allow(
     clippy::unwrap_used,
@@ -75,7 +75,7 @@ impl Cluster {
     }
 
     /// Creates only the folder, for a server that something else starts.
-    pub(crate) fn empty(port: u16) -> Self {
+    pub fn empty(port: u16) -> Self {
         let programs = programs();
         let folder = tempfile::Builder::new().prefix("strongroom-postgres-").tempdir().unwrap();
         // The shell script removes the folder, even if this program is killed.
@@ -185,7 +185,7 @@ impl Cluster {
     }
 
     /// A command that runs as the folder's owner, because PostgreSQL's programs refuse to run as root.
-    pub(crate) fn as_owner(&self, program: &Path) -> Command {
+    pub fn as_owner(&self, program: &Path) -> Command {
         let Some(user) = &self.user else { return Command::new(program) };
         let mut command = Command::new("setpriv");
         command.args(["--reuid", user, "--regid", &group_of(user), "--clear-groups"]);
@@ -225,7 +225,7 @@ pub fn signal(name: &str, processes: &[u32]) {
 }
 
 /// The folder with the programs of the newest installed version.
-pub(crate) fn programs() -> PathBuf {
+pub fn programs() -> PathBuf {
     if let Some(chosen) = std::env::var_os("STRONGROOM_POSTGRES_BIN") {
         return PathBuf::from(chosen);
     }

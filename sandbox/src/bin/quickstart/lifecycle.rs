@@ -8,7 +8,7 @@ use std::process::{Command, Stdio, exit};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use rustix::process::{Pid, Signal, kill_process};
-use strongroom_tests::regtest::ports;
+use strongroom_sandbox::regtest::ports;
 
 use crate::give_up;
 

@@ -16,9 +16,9 @@ use std::path::{Path, PathBuf};
 
 use clap::{Args, Parser, Subcommand};
 use strongroom_domain::Network;
-use strongroom_tests::deployment::{Deployment, Desk, Networks, Robbery};
-use strongroom_tests::installed::is_installed;
-use strongroom_tests::journey::address_of_nobody;
+use strongroom_sandbox::deployment::{Deployment, Desk, Networks, Robbery};
+use strongroom_sandbox::installed::is_installed;
+use strongroom_sandbox::journey::address_of_nobody;
 
 use lifecycle::DeploymentDirectory;
 

@@ -74,7 +74,7 @@ impl BitcoinRegtest for CashNode {
         assert!(library.is_file(), "libauth is not installed: run scripts/install");
         let mut command = Command::new(tool("node"));
         command
-            .arg(repository.join("tests/src/regtest/bitcoin-cash.mjs"))
+            .arg(repository.join("sandbox/src/regtest/bitcoin-cash.mjs"))
             .arg(self.port.to_string())
             .arg(self.folder.path().join("chain.json"))
             .arg(library);

@@ -14,9 +14,9 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use serde_json::json;
 
 use crate::journey::TIMEOUT;
-use crate::postgres::{Cluster, programs};
 use crate::regtest::find;
 use crate::regtest::process::{Folder, Process, answers, free_port, request};
+use strongroom_test_log::postgres::{Cluster, programs};
 
 pub const NODES: usize = 3;
 /// The key in etcd that names the primary.

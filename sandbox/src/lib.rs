@@ -1,0 +1,22 @@
+//! A complete local deployment of real processes: chain nodes, signers, servers and approvers. The quick start, the
+//! demo package, the end-to-end tests and the soak test all run on it.
+//!
+//! - [`regtest`] starts the chain nodes, and [`deployment`] everything else.
+//! - [`journey`] has the steps from an empty deployment to a withdrawal.
+//! - [`logged`] reads the events in a deployment's log.
+//! - [`browser`] drives the console.
+
+pub mod approving;
+pub mod browser;
+pub mod cursors;
+pub mod custodian;
+pub mod deployment;
+pub mod installed;
+pub mod invitations;
+pub mod journey;
+pub mod logged;
+pub mod patroni;
+pub mod regtest;
+pub mod screenshots;
+pub mod soak;
+pub mod withdrawals;

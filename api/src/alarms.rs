@@ -198,7 +198,7 @@ mod tests {
         Bus,
         worker::{Wakeup, Worker},
     };
-    use strongroom_test_log::MemoryLog;
+    use strongroom_store_testkit::MemoryLog;
 
     use super::*;
     use crate::{

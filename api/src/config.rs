@@ -16,7 +16,7 @@ use ipnet::IpNet;
 use rustls::ClientConfig;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use strongroom_domain::{Network, PersonId, SignerId, charter::TlsPublicKey};
-use strongroom_node_clients::{ChainNode, Credentials, Endpoint, connect};
+use strongroom_rpc::{ChainNode, Credentials, Endpoint, connect};
 use strongroom_secrets::LogOutput;
 use strongroom_store::{LogLocation, Options};
 

@@ -12,7 +12,7 @@ use clap::Subcommand;
 use serde_json::{Value, json};
 use strongroom_domain::{KeyId, TransferId};
 use strongroom_secrets::terminal_size;
-use strongroom_signer_connection::codes::{Content, check_size, show, until_enter};
+use strongroom_transport::codes::{Content, check_size, show, until_enter};
 
 use crate::{Say, UserConfigFile, cant_read, cant_write, read_json, visit::scan};
 

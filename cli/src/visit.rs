@@ -17,9 +17,9 @@ use strongroom_domain::{
     SignerId,
     protocol::{LogEntry, Order},
 };
-use strongroom_ledger::{Checkpoint, Note};
+use strongroom_eventlog::{Checkpoint, Note};
 use strongroom_secrets::terminal_size;
-use strongroom_signer_connection::{
+use strongroom_transport::{
     MEDIUM_FILE,
     codes::{Content, Scan, check_size, show, until_enter},
 };

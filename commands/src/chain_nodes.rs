@@ -9,7 +9,7 @@ use std::{
 };
 use strongroom_chains::Quote;
 use strongroom_domain::{Address, Network, deposit::BlockRef};
-use strongroom_node_clients::ChainNode;
+use strongroom_rpc::ChainNode;
 use tokio::time::Instant;
 
 /// One node for each network. All jobs share them.

@@ -5,9 +5,9 @@ use crate::{Bus, CommandError, checkpoints::Uncovered, signers::OrderError};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{collections::BTreeSet, time::Duration};
 use strongroom_domain::{Recorded, State, Timestamp, UnreadableEntry};
-use strongroom_job_worker::{Log, StepError, Wake};
-use strongroom_node_clients::ReadState;
+use strongroom_rpc::ReadState;
 use strongroom_store::{Position, ReadError, Record, Subscription};
+use strongroom_worker::{Log, StepError, Wake};
 use tokio::time::{sleep, timeout};
 
 /// How often to look whether a log that has no new entries has stopped.

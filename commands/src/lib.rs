@@ -6,7 +6,7 @@
 //! use std::sync::Arc;
 //! use strongroom_commands::{Bus, CommandError, Request};
 //! use strongroom_domain::{Actor, Command, Timestamp};
-//! use strongroom_test_log::MemoryLog;
+//! use strongroom_store_testkit::MemoryLog;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {
@@ -61,7 +61,7 @@ pub mod transfer;
 pub use bus::{Bus, CommandError, IdempotencyKey, Outcome, Request};
 pub use chain_nodes::ChainNodes;
 pub use clock::LogClock;
-pub use strongroom_job_worker as worker;
+pub use strongroom_worker as worker;
 
 use strongroom_domain::{Recorded, UnreadableEntry};
 use strongroom_store::Record;

@@ -25,8 +25,8 @@ use strongroom_domain::{
     reserves::{Claims, Committed, Counted, Epoch, OnChain, Proven, Reserve, Tree},
     statement,
 };
-use strongroom_ledger::reserves::{EpochFacts, TreeError};
-use strongroom_node_clients::COPY_BATCH;
+use strongroom_eventlog::reserves::{EpochFacts, TreeError};
+use strongroom_rpc::COPY_BATCH;
 use strongroom_store::tree_head;
 use tokio::{sync::mpsc, task::yield_now};
 

@@ -4,7 +4,7 @@
 //! # Example
 //!
 //! ```
-//! assert!(strongroom_pages::paths().any(|path| path == "/withdrawals/{id}"));
+//! assert!(strongroom_console::paths().any(|path| path == "/withdrawals/{id}"));
 //! ```
 //!
 //! # Where to start

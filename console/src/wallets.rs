@@ -11,8 +11,8 @@ use strongroom_api::{
 use strongroom_domain::{
     Amount, Asset, Network, Timestamp, Tokens, WalletId, ceiling_of, freeze::FreezeScope,
 };
-use strongroom_node_clients::Liquidity;
 use strongroom_projections::{Filter, KEYS, Page as RowRange, Row, Sides, TRANSFERS, WALLETS};
+use strongroom_rpc::Liquidity;
 use tokio::time::timeout;
 
 use crate::{

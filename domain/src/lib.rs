@@ -129,5 +129,5 @@ pub use recorded::{Recorded, RecordedEvent, Unreadable, UnreadableEntry};
 pub use refusal::{Refusal, Rule};
 pub use state::State;
 pub use stream::Stream;
-pub use strongroom_ledger::{Digest, Head, Position, Timestamp};
+pub use strongroom_eventlog::{Digest, Head, Position, Timestamp};
 pub use text::TextError;

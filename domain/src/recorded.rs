@@ -4,7 +4,7 @@ use crate::{
     Command, DecodeError, Event, Stream,
     charter::{UnknownEdition, check_edition_is_known},
 };
-use strongroom_ledger::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
+use strongroom_eventlog::{Digest, EntryRef, Head, Payload, PayloadError, Position, Timestamp};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Recorded {

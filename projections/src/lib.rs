@@ -6,10 +6,10 @@
 //! ```
 //! # use std::{fs::File, io::BufReader};
 //! use std::{sync::Arc, time::Duration};
-//! # use strongroom_ledger::export::Reader;
+//! # use strongroom_eventlog::export::Reader;
 //! use strongroom_projections::{Filter, Page, Projections, SIGNERS};
 //! # use strongroom_store::{Append, AppendLog as _};
-//! # use strongroom_test_log::MemoryLog;
+//! # use strongroom_store_testkit::MemoryLog;
 //! use tokio::time::Instant;
 //!
 //! # #[tokio::main]

@@ -10,7 +10,7 @@ use indicatif::ProgressBar;
 use std::collections::VecDeque;
 use std::sync::mpsc::{Receiver, Sender, channel, sync_channel};
 use std::thread::JoinHandle;
-use strongroom_ledger::export::Pair;
+use strongroom_eventlog::export::Pair;
 
 /// A batch ends after this many bytes, or after [`PAGE_ENTRIES`]. This is enough to make the cost of passing it on
 /// negligible.

@@ -5,7 +5,7 @@ use std::{fmt::Display, path::Path};
 use strongroom_domain::{
     DecodeError, Refusal, Rule, Unreadable, UnreadableEntry, audit::Violation,
 };
-use strongroom_ledger::{ChainError, Head, export::ExportError};
+use strongroom_eventlog::{ChainError, Head, export::ExportError};
 
 macro_rules! faults {
     ($($(#[$doc:meta])* $variant:ident = $code:literal, $name:literal, $meaning:literal;)*) => {

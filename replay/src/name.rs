@@ -9,7 +9,7 @@ use strongroom_domain::{
     LogId,
     charter::{LogResumed, PeopleChange, PeopleChanged},
 };
-use strongroom_ledger::{Payload, TreeHead, export::Pair};
+use strongroom_eventlog::{Payload, TreeHead, export::Pair};
 
 /// `strongroom/<log>`, and after a resumption or new keys `strongroom/<log>/<n>`.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -4,7 +4,7 @@
 use clap::Args;
 use std::path::PathBuf;
 use strongroom_domain::Recorded;
-use strongroom_ledger::{Digest, Head};
+use strongroom_eventlog::{Digest, Head};
 use strongroom_replay::{
     CheckedEntry, Expected, Fault, Finding, OriginError, Source, Verifier, Witnessed,
     read_checkpoint, read_policy, walk,

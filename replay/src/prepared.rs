@@ -2,7 +2,7 @@
 
 use crate::name::{NameChange, name_change};
 use strongroom_domain::{Recorded, UnreadableEntry};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Chain, ChainError, Digest, EntryError, EntryRef, Head, Payload, PayloadError, export::Pair,
     leaf_hash,
 };

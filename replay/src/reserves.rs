@@ -21,8 +21,8 @@ use strongroom_domain::{
     reserves::{Claims, Counted, Epoch, EpochClaims, HeldAsset, ReservesEvent, Sealed, Total},
     transfer::Transfer,
 };
-use strongroom_ledger::reserves::{Claim, ClientHeader, EpochFacts, TreeError, check_client};
-use strongroom_private_reserves::{Amounts, Commitments, HideError};
+use strongroom_eventlog::reserves::{Claim, ClientHeader, EpochFacts, TreeError, check_client};
+use strongroom_zk_reserves::{Amounts, Commitments, HideError};
 
 /// No client has claims in so many assets that the file is longer.
 const MAX_CLIENT_FILE_BYTES: usize = 16 * 1024 * 1024;

@@ -10,8 +10,8 @@ use std::collections::VecDeque;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
 use std::path::{Path, PathBuf};
-use strongroom_ledger::Head;
-use strongroom_ledger::export::{Pair, Reader};
+use strongroom_eventlog::Head;
+use strongroom_eventlog::export::{Pair, Reader};
 use strongroom_store::{LogLocation, Options, RawLog, RawRow};
 
 /// The first bytes of every SQLite file.

@@ -19,7 +19,7 @@ use strongroom_domain::{
     Asset, Event, Recorded, State, Tokens, audit::Audited, charter::CharterInForce,
     signer::SignerEvent,
 };
-use strongroom_ledger::{Digest, EntryRef, Head, TreeHead, export::Pair};
+use strongroom_eventlog::{Digest, EntryRef, Head, TreeHead, export::Pair};
 
 /// The result for a log without faults.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize)]

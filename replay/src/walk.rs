@@ -7,7 +7,7 @@ use crate::{
     finding::{Fault, Finding},
     prepared::Prepared,
 };
-use strongroom_ledger::{ChainError, Digest, Head};
+use strongroom_eventlog::{ChainError, Digest, Head};
 
 /// Checks all remaining entries, and the log's length.
 pub(crate) fn check_rest(feed: &mut Feed<'_>, checker: &mut impl Checker) -> Result<(), Finding> {
@@ -69,7 +69,7 @@ fn altered(feed: &mut Feed<'_>, prepared: &Prepared, finding: Finding) -> Findin
             | Fault::NonceReused
     );
     let claimed_leaf = if may_be_altered { claimed_leaf(feed, position) } else { None };
-    let leaf = strongroom_ledger::leaf_hash(&prepared.raw.pair.entry);
+    let leaf = strongroom_eventlog::leaf_hash(&prepared.raw.pair.entry);
     match claimed_leaf {
         Some(claimed_leaf) if claimed_leaf != leaf => {
             let reason = finding.message;

@@ -7,7 +7,7 @@ use serde_json::Value;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     CheckedReceipt, NOTE_LIMIT, Note, NoteError, PolicyTextError, RECEIPT_LIMIT, Receipt, TreeHead,
     WitnessPolicy, WitnessedCheckpoint,
 };

@@ -25,7 +25,7 @@ use strongroom_domain::{
     },
     wallet::Tier,
 };
-use strongroom_node_clients::{ChainNode, TransactionStatus};
+use strongroom_rpc::{ChainNode, TransactionStatus};
 use uuid::Uuid;
 
 use crate::deployment::{Client, Deployment, Desk};

@@ -14,7 +14,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::recorded;
 use strongroom_domain::Recorded;
-use strongroom_ledger::{EntryRef, Position};
+use strongroom_eventlog::{EntryRef, Position};
 use strongroom_store::{PAGE_LIMIT, ReadLog};
 
 /// An event as its entry's payload has it.

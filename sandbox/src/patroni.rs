@@ -16,7 +16,7 @@ use serde_json::json;
 use crate::journey::TIMEOUT;
 use crate::regtest::find;
 use crate::regtest::process::{Folder, Process, answers, free_port, request};
-use strongroom_test_log::postgres::{Cluster, programs};
+use strongroom_store_testkit::postgres::{Cluster, programs};
 
 pub const NODES: usize = 3;
 /// The key in etcd that names the primary.

@@ -35,7 +35,7 @@ use chacha20poly1305::{
 };
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultKek};
 use strongroom_secrets::{Existing, KeySource, Sealer, Secret};
-use strongroom_vault_client::{Vault, VaultConfig};
+use strongroom_vault::{Vault, VaultConfig};
 use vault::TestVault;
 
 const HOME: &str = "STRONGROOM_BENCH_HOME";

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, ops::RangeInclusive};
 
 use strongroom_domain::{Refusal, Rule, Timestamp};
-use strongroom_ledger::{Cosigner, KeyName};
+use strongroom_eventlog::{Cosigner, KeyName};
 
 use crate::follower::SKEW_S;
 

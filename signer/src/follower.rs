@@ -17,7 +17,7 @@ use strongroom_domain::{
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Chain, Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
     export::{ExportError, Pair, Reader},
 };
@@ -284,7 +284,7 @@ impl Follower {
         now: Timestamp,
     ) -> Result<Recorded, FollowError> {
         let parsed = EntryRef::parse(entry).map_err(|error| fork(error.to_string()))?;
-        let leaf = strongroom_ledger::leaf_hash(entry);
+        let leaf = strongroom_eventlog::leaf_hash(entry);
         let recorded = read(&parsed, payload, leaf)?;
         if recorded.time > now.plus_seconds(SKEW_S) {
             let reason = format!(

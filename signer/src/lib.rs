@@ -17,7 +17,7 @@
 //! // The server sends each entry with its payload.
 //! let first = LogEntry { entry, payload };
 //! let pinned = Pinned {
-//!     genesis: strongroom_ledger::leaf_hash(first.entry.as_bytes()),
+//!     genesis: strongroom_eventlog::leaf_hash(first.entry.as_bytes()),
 //!     signer: SignerId(uuid::Uuid::from_u128(1)),
 //!     identity_key: [1; 32],
 //!     witness_key: [2; 32],

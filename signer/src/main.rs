@@ -24,7 +24,7 @@ use strongroom_signer::{
     transport::{Limits, PinnedServers, Server},
     visit::seed::Source,
 };
-use strongroom_signer_connection::codes::{LARGEST, draw};
+use strongroom_transport::codes::{LARGEST, draw};
 use zeroizing_alloc::ZeroAlloc;
 
 use crate::console::files::{SignerConfigFile, SignerFolder};

@@ -4,7 +4,7 @@
 
 use std::collections::VecDeque;
 
-use strongroom_ledger::{Digest, Frontier, TreeHead};
+use strongroom_eventlog::{Digest, Frontier, TreeHead};
 
 /// The number of leaves between two stored frontiers. Computing a root takes at most as many
 /// hashes.
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     fn leaf(number: u64) -> Digest {
-        strongroom_ledger::leaf_hash(&number.to_be_bytes())
+        strongroom_eventlog::leaf_hash(&number.to_be_bytes())
     }
 
     #[test]

@@ -16,7 +16,7 @@ mod repetitions;
 use std::path::{Path, PathBuf};
 
 use strongroom_domain::{Command, Head, Position, Timestamp};
-use strongroom_ledger::Payload;
+use strongroom_eventlog::Payload;
 use strongroom_signer::{
     consumption::Consumptions,
     follower::{FollowError, Follower, JournalState, Pinned, Replayed},
@@ -49,7 +49,7 @@ impl Life {
         let mut lines = copy.split_inclusive(|byte| *byte == b'\n');
         while let (Some(entry), Some(payload)) = (lines.next(), lines.next()) {
             at += entry.len() + payload.len();
-            let leaf = strongroom_ledger::leaf_hash(&entry[..entry.len() - 1]);
+            let leaf = strongroom_eventlog::leaf_hash(&entry[..entry.len() - 1]);
             let position = Position::new(u64::try_from(ends.len()).unwrap() + 1).unwrap();
             ends.push((at, Head { position, leaf }));
         }

@@ -30,8 +30,8 @@ use strongroom_domain::{
     Actor, Command, Digest, SignerId, Timestamp,
     protocol::{LogEntry, Order},
 };
+use strongroom_eventlog::{export::Reader, leaf_hash};
 use strongroom_fixtures::long_log::{House, Size, live_a_year, write};
-use strongroom_ledger::{export::Reader, leaf_hash};
 use strongroom_sandbox::custodian::quick_key;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_signer::{
@@ -43,8 +43,8 @@ use strongroom_signer::{
     snapshot,
     visit::medium,
 };
-use strongroom_signer_connection::codes::{Codes, Content};
 use strongroom_store::{Append, AppendLog as _, ReadLog as _, SqliteLog};
+use strongroom_transport::codes::{Codes, Content};
 use uuid::Uuid;
 
 /// All keys and ids of the written logs come from it.

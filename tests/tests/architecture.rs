@@ -14,61 +14,55 @@ use strongroom_domain::Network;
 
 /// The crates that each crate may use.
 const ALLOWED: &[(&str, &[&str])] = &[
-    ("domain", &["ledger"]),
-    ("ledger", &[]),
+    ("domain", &["eventlog"]),
+    ("eventlog", &[]),
     ("secrets", &[]),
-    ("signer-connection", &[]),
+    ("transport", &[]),
     ("chains", &["domain"]),
-    ("sanctions-lists", &["domain", "chains"]),
-    ("store", &["ledger"]),
-    ("store-kurrentdb", &["ledger", "store"]),
-    ("node-clients", &["domain", "chains"]),
-    ("job-worker", &["domain", "chains", "store", "node-clients"]),
-    (
-        "commands",
-        &["domain", "ledger", "chains", "signer-connection", "store", "node-clients", "job-worker"],
-    ),
+    ("sanctions", &["domain", "chains"]),
+    ("store", &["eventlog"]),
+    ("kurrentdb", &["eventlog", "store"]),
+    ("rpc", &["domain", "chains"]),
+    ("worker", &["domain", "chains", "store", "rpc"]),
+    ("commands", &["domain", "eventlog", "chains", "transport", "store", "rpc", "worker"]),
     ("cqrs-es", &["domain", "store"]),
-    ("projections", &["domain", "ledger", "store"]),
-    ("vault-client", &["secrets"]),
-    ("keystore", &["domain", "chains", "secrets", "vault-client"]),
-    (
-        "signer",
-        &["domain", "ledger", "chains", "signer-connection", "secrets", "vault-client", "keystore"],
-    ),
-    ("lightning-gate", &["domain", "chains", "signer-connection", "secrets"]),
-    ("private-reserves", &["domain", "ledger"]),
+    ("projections", &["domain", "eventlog", "store"]),
+    ("vault", &["secrets"]),
+    ("keystore", &["domain", "chains", "secrets", "vault"]),
+    ("signer", &["domain", "eventlog", "chains", "transport", "secrets", "vault", "keystore"]),
+    ("lightning-gate", &["domain", "chains", "transport", "secrets"]),
+    ("zk-reserves", &["domain", "eventlog"]),
     (
         "replay",
         &[
             "domain",
-            "ledger",
+            "eventlog",
             "chains",
-            "sanctions-lists",
+            "sanctions",
             "secrets",
             "store",
             "projections",
-            "private-reserves",
+            "zk-reserves",
         ],
     ),
-    ("verified-log", &["domain", "ledger", "secrets", "replay"]),
-    ("regulator", &["domain", "ledger", "secrets", "projections", "replay", "verified-log"]),
-    ("client", &["domain", "ledger", "secrets", "signer-connection"]),
+    ("follower", &["domain", "eventlog", "secrets", "replay"]),
+    ("regulator", &["domain", "eventlog", "secrets", "projections", "replay", "follower"]),
+    ("client", &["domain", "eventlog", "secrets", "transport"]),
     (
         "api",
         &[
             "chains",
             "commands",
             "domain",
-            "ledger",
-            "node-clients",
+            "eventlog",
+            "rpc",
             "projections",
             "secrets",
-            "signer-connection",
+            "transport",
             "store",
         ],
     ),
-    ("pages", &["api", "commands", "domain", "node-clients", "projections"]),
+    ("console", &["api", "commands", "domain", "rpc", "projections"]),
     (
         "server",
         &[
@@ -76,13 +70,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "chains",
             "commands",
             "domain",
-            "ledger",
-            "pages",
+            "eventlog",
+            "console",
             "projections",
             "secrets",
-            "signer-connection",
+            "transport",
             "store",
-            "store-kurrentdb",
+            "kurrentdb",
         ],
     ),
     (
@@ -92,17 +86,17 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "chains",
             "client",
             "domain",
-            "job-worker",
+            "worker",
             "keystore",
-            "ledger",
-            "node-clients",
-            "pages",
+            "eventlog",
+            "rpc",
+            "console",
             "replay",
-            "sanctions-lists",
+            "sanctions",
             "secrets",
-            "signer-connection",
+            "transport",
             "store",
-            "verified-log",
+            "follower",
         ],
     ),
     (
@@ -114,8 +108,8 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "commands",
             "compliance",
             "domain",
-            "ledger",
-            "private-reserves",
+            "eventlog",
+            "zk-reserves",
             "projections",
             "secrets",
             "server",
@@ -127,7 +121,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 /// Crates that a crate must never link, not even indirectly.
 const NEVER_LINKS: &[(&str, &[&str])] = &[
     ("domain", &["tokio", "rand", "reqwest", "rusqlite"]),
-    ("ledger", &["tokio", "rand", "reqwest", "rusqlite"]),
+    ("eventlog", &["tokio", "rand", "reqwest", "rusqlite"]),
     ("chains", &["tokio", "reqwest", "rusqlite"]),
     (
         "signer",
@@ -137,7 +131,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
             "axum",
             "tonic",
             "strongroom-store",
-            "strongroom-node-clients",
+            "strongroom-rpc",
             "strongroom-commands",
             "strongroom-projections",
             "strongroom-api",
@@ -149,7 +143,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
         ],
     ),
     ("secrets", CONNECTS),
-    ("signer-connection", CONNECTS),
+    ("transport", CONNECTS),
     ("commands", &["axum", "cryptoki", "kurrentdb"]),
     ("cli", &["strongroom-signer", "strongroom-cqrs-es"]),
     ("client", &["strongroom-api", "strongroom-commands", "strongroom-store", "axum"]),
@@ -157,7 +151,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
         "replay",
         &[
             "strongroom-commands",
-            "strongroom-node-clients",
+            "strongroom-rpc",
             "strongroom-signer",
             "axum",
             "async-graphql",
@@ -168,7 +162,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
         "regulator",
         &[
             "strongroom-commands",
-            "strongroom-node-clients",
+            "strongroom-rpc",
             "strongroom-signer",
             "strongroom-api",
             "axum",
@@ -186,7 +180,7 @@ const CONNECTS: &[&str] = &["tokio", "reqwest", "hyper", "ureq"];
 
 /// The only crate in a signer that may open connections: to the Vault server in `signer.toml`
 /// (decision 0033).
-const VAULT: &str = "strongroom-vault-client";
+const VAULT: &str = "strongroom-vault";
 
 /// Code that opens a connection without a library.
 const OPENS: &[&str] = &[
@@ -424,7 +418,7 @@ fn every_top_level_crate_is_in_the_table() {
             .unwrap();
         let name = package["name"].as_str().unwrap();
         let is_for_tests =
-            ["strongroom-tests", "strongroom-attack", "strongroom-test-log"].contains(&name);
+            ["strongroom-tests", "strongroom-attack", "strongroom-store-testkit"].contains(&name);
         assert!(listed.contains(name) || is_for_tests, "{name} is in no table");
     }
 }

@@ -20,7 +20,7 @@ use strongroom_domain::{
     reconciliation::DifferenceResolved,
     subjects,
 };
-use strongroom_ledger::PAYLOAD_LIMIT;
+use strongroom_eventlog::PAYLOAD_LIMIT;
 use strongroom_projections::evidence::EvidenceReport;
 use utoipa::ToSchema;
 

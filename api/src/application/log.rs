@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use strongroom_commands::checkpoints::CosignedCheckpoint;
 use strongroom_domain::{TransferId, charter::Role};
-use strongroom_ledger::{Digest, NoteError, Receipt, Tile};
+use strongroom_eventlog::{Digest, NoteError, Receipt, Tile};
 use strongroom_projections::TRANSFERS;
 use strongroom_store::{PAGE_LIMIT, Position, ReadError, Record, Subscription, inclusion};
 use utoipa::IntoParams;

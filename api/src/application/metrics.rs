@@ -12,7 +12,7 @@ use std::{
 
 use strongroom_commands::signers::SignerFigures;
 use strongroom_domain::{Amount, SignerId, charter::Role, proposal::Proposal};
-use strongroom_node_clients::Liquidity;
+use strongroom_rpc::Liquidity;
 
 use super::{Application, Operation, operation::get, views};
 

@@ -12,7 +12,7 @@ use strongroom_domain::{
     policy::Policy,
     proposal::{ProposalKind, Subject},
 };
-use strongroom_ledger::PAYLOAD_LIMIT;
+use strongroom_eventlog::PAYLOAD_LIMIT;
 use utoipa::ToSchema;
 
 use super::{

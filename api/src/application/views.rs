@@ -8,8 +8,8 @@ use strongroom_domain::{
     Amount, Asset,
     charter::{Cosignatures, Machine, Person},
 };
-use strongroom_node_clients::Liquidity;
 use strongroom_projections::{Balance, Row};
+use strongroom_rpc::Liquidity;
 use utoipa::ToSchema;
 
 use crate::{

@@ -18,8 +18,8 @@ use strongroom_domain::{
     signer::Visited,
     transfer::{Transfer, TransferRequest},
 };
-use strongroom_signer_connection::codes::Scan;
 use strongroom_store::Record;
+use strongroom_transport::codes::Scan;
 use utoipa::{IntoParams, ToSchema};
 
 use super::{

@@ -16,8 +16,8 @@ use strongroom_domain::{
     transfer::{Move, MoveRequested},
     wallet::{AddressDerived, Tier},
 };
-use strongroom_node_clients::Liquidity;
 use strongroom_projections::{ADDRESSES, Filter, Page};
+use strongroom_rpc::Liquidity;
 use utoipa::ToSchema;
 use uuid::Uuid;
 

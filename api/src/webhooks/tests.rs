@@ -13,7 +13,7 @@ use axum::{
 use standardwebhooks::Webhook as Verifier;
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_domain::{Timestamp, TransferId};
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 use tempfile::TempDir;
 use tokio::sync::{Mutex, Notify, mpsc};
 use uuid::Uuid;

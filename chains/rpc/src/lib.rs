@@ -5,7 +5,7 @@
 //!
 //! ```no_run
 //! use strongroom_domain::Network;
-//! use strongroom_node_clients::{Credentials, Endpoint, connect};
+//! use strongroom_rpc::{Credentials, Endpoint, connect};
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {

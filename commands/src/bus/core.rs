@@ -5,7 +5,7 @@ use super::{CommandError, Happened, IdempotencyKey, LoadError, Outcome, Request,
 use crate::LogClock;
 use std::{collections::HashSet, io};
 use strongroom_domain::{Actor, Command, Event, Recorded, Refusal, Rule, State, Stream, Timestamp};
-use strongroom_ledger::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
+use strongroom_eventlog::{EntryRef, Head, PAYLOAD_LIMIT, Payload, export::Pair, leaf_hash};
 use strongroom_store::{Append, AppendLog, Idempotency, PAGE_LIMIT, Position, Record};
 use tokio::sync::watch;
 

@@ -17,7 +17,7 @@ use strongroom_store::{
     Append, AppendError, Appended, BoxFuture, PAGE_LIMIT, ReadLog, Record, SqliteLog,
     backend::SplitLog,
 };
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 
 fn memory() -> Arc<dyn AppendLog> {
     Arc::new(MemoryLog::default())

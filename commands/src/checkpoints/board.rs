@@ -8,7 +8,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, SystemTime},
 };
-use strongroom_ledger::{Cosigner, KeyName};
+use strongroom_eventlog::{Cosigner, KeyName};
 use tokio::sync::watch;
 
 /// Older cosignatures are forgotten, because no key accepts them, whatever the charter says.
@@ -210,7 +210,7 @@ impl NewestCheckpoints {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_ledger::TreeHead;
+    use strongroom_eventlog::TreeHead;
 
     fn cosigned_checkpoint(size: u64, cosigners: &[(&str, u64)]) -> Arc<CosignedCheckpoint> {
         let cosigner = |(name, at): &(&str, u64)| Cosigner {

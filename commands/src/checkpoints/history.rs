@@ -84,7 +84,7 @@ impl History {
 mod tests {
     use super::*;
     use std::time::UNIX_EPOCH;
-    use strongroom_ledger::TreeHead;
+    use strongroom_eventlog::TreeHead;
 
     fn cosigned_checkpoint(origin: &str, size: u64, seconds: u64) -> Arc<CosignedCheckpoint> {
         Arc::new(CosignedCheckpoint {

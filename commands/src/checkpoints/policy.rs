@@ -4,7 +4,7 @@
 use crate::Bus;
 use std::{collections::BTreeSet, sync::Arc, time::SystemTime};
 use strongroom_domain::charter::CharterInForce;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Checkpoint, Cosigner, LogVerifier, Note, NoteSignature, TreeHead, WitnessPolicy,
 };
 
@@ -123,7 +123,7 @@ impl CosignatureCollector {
     /// the charter doesn't name.
     pub(super) fn add(&mut self, name: &str, lines: &str) -> Result<(), String> {
         let lines = NoteSignature::parse_lines(lines).map_err(|error| error.to_string())?;
-        let keys = self.policy.witnesses.witnesses().iter().map(strongroom_ledger::Witness::key);
+        let keys = self.policy.witnesses.witnesses().iter().map(strongroom_eventlog::Witness::key);
         let key = keys.into_iter().find(|key| key.name().as_str() == name);
         let key = key.ok_or("the charter names no such witness")?;
         let mut newest = None;

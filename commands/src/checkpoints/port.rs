@@ -1,7 +1,7 @@
 //! The interfaces that publishing checkpoints needs: the log's private keys, witnesses, and a place for
 //! the newest checkpoint.
 
-use strongroom_ledger::{Digest, LogVerifier, TreeHead};
+use strongroom_eventlog::{Digest, LogVerifier, TreeHead};
 use strongroom_store::BoxFuture;
 
 /// Signs with the log's private keys, and blocks meanwhile.

@@ -17,7 +17,7 @@ use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,
 };
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use strongroom_store::{consistency, tree_head};
 use tokio::{
     sync::{Mutex, mpsc},

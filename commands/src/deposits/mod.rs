@@ -52,7 +52,7 @@ use strongroom_domain::{
     missing_observers,
     observation::ChainFact,
 };
-use strongroom_node_clients::{AddressIndex, Arrival, Block, ChainNode, NodeError};
+use strongroom_rpc::{AddressIndex, Arrival, Block, ChainNode, NodeError};
 use tokio::time::Instant;
 use uuid::Uuid;
 

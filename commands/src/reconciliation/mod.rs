@@ -41,7 +41,7 @@ use strongroom_domain::{
     proposal::Proposal,
     reconciliation::{About, DifferenceFound, DifferenceKind, Gap},
 };
-use strongroom_node_clients::{Liquidity, NodeError, ScanResult, WalletScan};
+use strongroom_rpc::{Liquidity, NodeError, ScanResult, WalletScan};
 use strongroom_store::BoxFuture;
 use tokio::time::{sleep, timeout};
 use uuid::Uuid;

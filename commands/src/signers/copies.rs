@@ -10,8 +10,8 @@ use strongroom_domain::{
     protocol::{Order, Reply, SignedHead},
     statement,
 };
-use strongroom_ledger::{Chain, export::Writer};
-use strongroom_signer_connection::TlsKey;
+use strongroom_eventlog::{Chain, export::Writer};
+use strongroom_transport::TlsKey;
 use tokio::{
     sync::watch,
     time::{Instant, sleep, timeout_at},

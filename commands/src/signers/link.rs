@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::protocol::{Order, Reply};
-use strongroom_signer_connection::{Frame, Inbox, encode};
+use strongroom_transport::{Frame, Inbox, encode};
 use tokio::{
     io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, ReadHalf, WriteHalf},
     sync::{mpsc, oneshot, watch},

@@ -37,7 +37,7 @@ use strongroom_domain::{
     KeyId, Rule, SignerId,
     protocol::{Order, Reply},
 };
-use strongroom_signer_connection::TlsKey;
+use strongroom_transport::TlsKey;
 use tokio::{sync::watch, task::JoinSet};
 
 /// The address of a signer. The charter has the key with which it must sign the handshake.

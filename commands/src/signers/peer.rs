@@ -6,7 +6,7 @@ use rustls::pki_types::ServerName;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use strongroom_domain::{SignerId, State};
-use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, explain_handshake};
+use strongroom_transport::{TLS_NAME, TlsKey, connecting, explain_handshake};
 use tokio::{
     net::TcpStream,
     sync::{Notify, watch},

@@ -16,7 +16,7 @@ use strongroom_domain::{
     earlier_allowance, granted_call,
     transfer::{Attempts, Transfer, TransferRequest},
 };
-use strongroom_node_clients::TransactionStatus;
+use strongroom_rpc::TransactionStatus;
 
 /// Returns whether a call needs an allowance that nobody has requested yet. No node can try such a call.
 pub(super) fn lacks_grant(state: &State, intent: &Intent) -> bool {

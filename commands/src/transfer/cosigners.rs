@@ -38,7 +38,7 @@ use strongroom_domain::{
     policy::Label,
     transfer::{AttemptAuthorised, Attempts, PartiallySigned, Transfer, TransferRequest},
 };
-use strongroom_node_clients::{BitcoinNode, NodeError};
+use strongroom_rpc::{BitcoinNode, NodeError};
 
 /// A multisig attempt as the log stores it. [`Self::parse`] takes long, so callers release the bus's lock first.
 #[derive(Debug)]

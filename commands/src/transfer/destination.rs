@@ -15,7 +15,7 @@ use strongroom_domain::{
     transfer::{Requested, TransferEvent, TransferRequest},
     wallet::Funds,
 };
-use strongroom_node_clients::NodeError;
+use strongroom_rpc::NodeError;
 use tokio::time::timeout;
 
 /// Somebody who asks for a payment waits for the node's answer, at most this long.

@@ -65,7 +65,7 @@ use strongroom_domain::{
     observation::ChainFact,
     transfer::{ReturnPurpose, Transfer, TransferRequest},
 };
-use strongroom_node_clients::ChainNode;
+use strongroom_rpc::ChainNode;
 use tokio::sync::Semaphore;
 
 /// How long the job waits before it replaces a transaction, and how often it asks nodes.

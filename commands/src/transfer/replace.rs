@@ -18,7 +18,7 @@ use strongroom_domain::{
     key::{ActiveKey, Custody},
     transfer::{AttemptAuthorised, Attempts, Lapsed, ReturnPurpose, Transfer},
 };
-use strongroom_node_clients::{Delay, Rejection, RejectionReason, TransactionStatus};
+use strongroom_rpc::{Delay, Rejection, RejectionReason, TransactionStatus};
 
 /// Whether the current attempt must be replaced by a cancellation, because a quorum has abandoned the transfer.
 pub(super) fn must_be_cancelled(transfer: &Transfer) -> bool {

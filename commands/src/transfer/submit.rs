@@ -10,7 +10,7 @@ use strongroom_domain::{
     charter::Role,
     transfer::{AttemptSigned, Attempts, ReturnPurpose, SignedAttempt},
 };
-use strongroom_node_clients::{
+use strongroom_rpc::{
     ChainNode, NodeError, Rejection, RejectionReason, Submission, TransactionStatus,
 };
 

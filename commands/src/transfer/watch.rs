@@ -17,9 +17,7 @@ use strongroom_domain::{
     transfer::{Abandoned, Attempts, Confirmed, ReturnPurpose, SignedAttempt, Transfer},
     wallet::Coin,
 };
-use strongroom_node_clients::{
-    ChainNode, Inclusion, Rejection, RejectionReason, TransactionStatus,
-};
+use strongroom_rpc::{ChainNode, Inclusion, Rejection, RejectionReason, TransactionStatus};
 use tokio::time::Instant;
 
 /// A transaction that waits for this many blocks is replaced, even before [`super::Settings::stuck_after`] is over.

@@ -9,7 +9,7 @@ use crate::witness::Mood;
 use crate::world::{World, on_demand};
 use std::time::Duration;
 use strongroom_commands::checkpoints::{Settings, Witness as _};
-use strongroom_ledger::{Digest, TreeHead};
+use strongroom_eventlog::{Digest, TreeHead};
 use strongroom_store::tree_head;
 
 /// With a short time between rounds, so that callers soon get newer cosignatures.

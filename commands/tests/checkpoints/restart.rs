@@ -6,7 +6,7 @@ use crate::world::{World, on_demand};
 use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 use strongroom_commands::checkpoints::{Board, KeptError, recall, recall_earlier};
-use strongroom_ledger::{Note, NoteSignature};
+use strongroom_eventlog::{Note, NoteSignature};
 
 #[tokio::test]
 async fn a_checkpoint_is_saved_before_it_is_published() {

@@ -4,7 +4,7 @@ use crate::world::clock;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use strongroom_commands::checkpoints::{Answer, Submission, Witness};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AddCheckpoint, KeyName, LogVerifier, Timestamp, TreeHead, WitnessKey, WitnessRefusal, witness,
 };
 use strongroom_store::BoxFuture;

@@ -17,9 +17,9 @@ use strongroom_domain::charter::{CharterText, Enrolment, Role};
 use strongroom_domain::{
     AccountId, Actor, Bytes, ClientId, Command, LogId, Network, PersonId, SignerId, Timestamp,
 };
-use strongroom_ledger::{KeyName, LogKeys, LogVerifier, TreeHead};
+use strongroom_eventlog::{KeyName, LogKeys, LogVerifier, TreeHead};
 use strongroom_store::AppendLog;
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 use tokio::sync::watch;
 use uuid::Uuid;
 
@@ -56,7 +56,7 @@ impl CheckpointSigner for Keys {
     fn sign(&self, log: &LogVerifier, head: TreeHead) -> Result<String, String> {
         assert_eq!(*log, self.keys.verifier());
         self.signed.fetch_add(1, Ordering::SeqCst);
-        let now = strongroom_ledger::Timestamp::from_micros(clock().micros());
+        let now = strongroom_eventlog::Timestamp::from_micros(clock().micros());
         Ok(self.keys.sign(head, now).unwrap().note().to_string())
     }
 }

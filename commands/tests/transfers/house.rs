@@ -19,7 +19,7 @@ use strongroom_domain::{
     Digest, Intent, KeyId, LogId, Network, PersonId, ProposalId, SignerId, Timestamp, TransferId,
     WalletId,
 };
-use strongroom_ledger::{KeyName, LogKeys};
+use strongroom_eventlog::{KeyName, LogKeys};
 use uuid::Uuid;
 
 pub(crate) fn clock() -> Timestamp {

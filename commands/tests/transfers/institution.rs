@@ -16,8 +16,8 @@ use strongroom_domain::key::{Confirmed, Protocol, RoundPublished};
 use strongroom_domain::{
     Address, Bytes, Command, FundsModel, KeyId, Network, SignatureKind, SignerId, statement,
 };
-use strongroom_signer_connection::TlsKey;
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
+use strongroom_transport::TlsKey;
 use uuid::Uuid;
 
 /// The generator of secp256k1 and its double. Everybody knows their private keys.
@@ -133,8 +133,8 @@ struct Nobody;
 impl CheckpointSigner for Nobody {
     fn sign(
         &self,
-        _: &strongroom_ledger::LogVerifier,
-        _: strongroom_ledger::TreeHead,
+        _: &strongroom_eventlog::LogVerifier,
+        _: strongroom_eventlog::TreeHead,
     ) -> Result<String, String> {
         Err("nobody has the log's keys".to_owned())
     }

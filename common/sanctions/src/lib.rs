@@ -5,7 +5,7 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_sanctions_lists::{Name, Names, Source};
+//! use strongroom_sanctions::{Name, Names, Source};
 //!
 //! let csv = "Report Date: 13-Feb-2026\n\
 //!     Unique ID,Name 6,Name 1,D.O.B\n\

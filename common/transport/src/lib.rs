@@ -5,8 +5,8 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_signer_connection::codes::{Codes, Content, Scan};
-//! use strongroom_signer_connection::{Inbox, encode};
+//! use strongroom_transport::codes::{Codes, Content, Scan};
+//! use strongroom_transport::{Inbox, encode};
 //!
 //! // Over a connection, a message can arrive in parts.
 //! let bytes = encode(7, b"a request")?;

@@ -8,11 +8,11 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_job_worker::{Job, Next, StepError, Worker};
+//! use strongroom_worker::{Job, Next, StepError, Worker};
 //! use tokio::sync::mpsc;
 //! # use futures::future::BoxFuture;
 //! # use strongroom_domain::Timestamp;
-//! # use strongroom_job_worker::{Log, Wake};
+//! # use strongroom_worker::{Log, Wake};
 //! #
 //! # #[derive(Clone)]
 //! # struct QuietLog;
@@ -74,7 +74,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{Network, Refusal, Stream, Timestamp, charter::Role};
-use strongroom_node_clients::NodeError;
+use strongroom_rpc::NodeError;
 use strongroom_store::ReadError;
 use tokio::{
     sync::{Semaphore, broadcast, mpsc, watch},

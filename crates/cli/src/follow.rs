@@ -34,7 +34,7 @@ use strongroom_domain::{
     proposal::{Booking, ProposalEvent, Subject},
     statement::Answer,
 };
-use strongroom_ledger::{EntryRef, Head, Payload, leaf_hash};
+use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
 use strongroom_secrets::{confidential_url, outlive_terminal};
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},

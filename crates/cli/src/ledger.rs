@@ -7,7 +7,7 @@ use clap::{Args, Subcommand};
 use indicatif::{ProgressBar, ProgressStyle};
 use serde_json::json;
 use strongroom_client::{Say, wait_for};
-use strongroom_ledger::export::Writer;
+use strongroom_eventlog::export::Writer;
 use strongroom_secrets::{act_as_owner_of, read_secret};
 use strongroom_server::{data_directory::DataDirectory, log_backend, recovery};
 use strongroom_store::{

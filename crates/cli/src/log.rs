@@ -9,7 +9,7 @@ use strongroom_api::{
 };
 use strongroom_client::wait_for;
 use strongroom_domain::{Recorded, State, audit::Audited};
-use strongroom_ledger::Chain;
+use strongroom_eventlog::Chain;
 use strongroom_secrets::read_secret;
 use strongroom_server::{data_directory::DataDirectory, log_backend};
 use strongroom_store::{

@@ -23,13 +23,13 @@ use strongroom_domain::{
     Bytes, Event, LogId, Recorded, State,
     reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
 };
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest,
     reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
 };
-use strongroom_private_reserves::Amounts;
 use strongroom_secrets::{Existing, make_private_folder, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
+use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
 use crate::{

@@ -17,7 +17,7 @@ use strongroom_domain::{
     Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule, Timestamp,
     charter::{Charter, Role},
 };
-use strongroom_ledger::{EntryRef, leaf_hash};
+use strongroom_eventlog::{EntryRef, leaf_hash};
 use strongroom_store::RawRow;
 
 use crate::{

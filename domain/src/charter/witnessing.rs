@@ -7,7 +7,7 @@ use super::{CharterInForce, Enrolment, invalid, origin};
 use crate::{Bytes, Refusal, statement, text::named_enum};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_ledger::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
+use strongroom_eventlog::{KeyAlgorithm, KeyName, LogVerifier, VerifierKey, WitnessPolicy};
 
 /// The length of a public key, in bytes (FIPS 204, table 2).
 pub const ML_DSA_44_KEY_BYTES: usize = 1312;

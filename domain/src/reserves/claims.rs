@@ -4,7 +4,7 @@
 use crate::{AccountId, Amount, Asset, ClientId, State, Tokens};
 use serde::{Deserialize, Serialize};
 use std::{ops::Bound, sync::Arc};
-use strongroom_ledger::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
+use strongroom_eventlog::reserves::{EpochFacts, SumTree, TreeError, TreeHashes};
 use uuid::Uuid;
 
 /// What each client was owed when an epoch was opened. Clones share the memory.

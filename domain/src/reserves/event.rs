@@ -67,7 +67,7 @@ events! {
         pub totals: BTreeMap<Asset, Total>,
         /// SHA-256 of [`super::Epoch::manifest`].
         pub reserves: Digest,
-        /// [`strongroom_ledger::reserves::epoch_root`], to which clients' files lead.
+        /// [`strongroom_eventlog::reserves::epoch_root`], to which clients' files lead.
         pub root: Digest,
     }
 
@@ -89,7 +89,7 @@ events! {
     }
 }
 
-/// The tree of an asset's claims ([`strongroom_ledger::reserves`]).
+/// The tree of an asset's claims ([`strongroom_eventlog::reserves`]).
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Tree {

@@ -3,7 +3,7 @@
 
 use super::{Claims, ReservesEvent};
 use crate::{Digest, Event, Recorded, State, Timestamp};
-use strongroom_ledger::{Frontier, reserves::EpochFacts};
+use strongroom_eventlog::{Frontier, reserves::EpochFacts};
 
 /// Follows a log from its first entry, to find the claims of the last epoch.
 #[derive(Clone, Default, PartialEq, Eq, Debug)]

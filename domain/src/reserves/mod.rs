@@ -24,7 +24,7 @@ use crate::{
 use claims::{Sum, describe};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
-use strongroom_ledger::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
+use strongroom_eventlog::reserves::{AssetRoot, EpochFacts, epoch_root, liabilities_root};
 
 #[derive(Clone, Default, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Reserves {

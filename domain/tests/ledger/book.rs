@@ -19,7 +19,7 @@ use strongroom_domain::{
     statement::{self, Answer},
     wallet::{ChainAccount, Funds, Holding, Reservation, Tier, WalletEvent},
 };
-use strongroom_ledger::{EntryRef, Payload, leaf_hash};
+use strongroom_eventlog::{EntryRef, Payload, leaf_hash};
 
 /// Audits the logs of these tests, which have placeholders instead of real addresses and transactions.
 pub(crate) trait WithoutContentCheck {

@@ -23,7 +23,7 @@ use strongroom_domain::{
     reserves::Claims,
     statement::Answer,
 };
-use strongroom_ledger::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
+use strongroom_eventlog::{EntryRef, PAYLOAD_LIMIT, reserves::TreeError};
 use uuid::Uuid;
 
 /// A second client, who has nothing at first.

@@ -27,7 +27,7 @@ use strongroom_domain::{
     transfer::{AttemptRefused, TransferEvent},
     wallet::WalletEvent,
 };
-use strongroom_ledger::EntryRef;
+use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
 /// The names of all events and commands.

@@ -37,7 +37,7 @@ use strongroom_domain::{
     transfer::{AttemptAuthorised, Lapsed, ReturnPurpose},
     wallet::Tier,
 };
-use strongroom_ledger::EntryRef;
+use strongroom_eventlog::EntryRef;
 use uuid::Uuid;
 
 pub(crate) const FIRST: PersonId = PersonId(Uuid::from_u128(0xd1));

@@ -23,7 +23,7 @@ use strongroom_domain::{
     },
     statement::{self, Answer},
 };
-use strongroom_ledger::reserves::{TreeError, epoch_root, liabilities_root};
+use strongroom_eventlog::reserves::{TreeError, epoch_root, liabilities_root};
 use uuid::Uuid;
 
 /// In each wallet, and owed to the clients of each asset.

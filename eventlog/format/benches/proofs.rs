@@ -7,12 +7,12 @@ use std::hint::black_box;
 
 use criterion::{BatchSize, Criterion, Throughput, criterion_group, criterion_main};
 use sha2::{Digest as _, Sha256};
-use strongroom_ledger::tree::{
+use strongroom_eventlog::tree::{
     consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root, root_tiles,
     verify_consistency, verify_inclusion,
 };
-use strongroom_ledger::witness::accept;
-use strongroom_ledger::{
+use strongroom_eventlog::witness::accept;
+use strongroom_eventlog::{
     AddCheckpoint, Digest, Frontier, KeyName, LogKeys, Note, Tile, Tiles, Timestamp, TreeHead,
     WitnessKey, WitnessPolicy, leaf_hash, node_hash,
 };

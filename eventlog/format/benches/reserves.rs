@@ -2,7 +2,7 @@
 //! hashing alone, for 10³, 10⁵ and 10⁶ clients. A claim is what the institution owes a client in
 //! one asset.
 //!
-//! Run `cargo bench -p strongroom-ledger --bench reserves`. It also prints how long the
+//! Run `cargo bench -p strongroom-eventlog --bench reserves`. It also prints how long the
 //! verification of one claim takes, how many bytes each client gets for it, and the most memory
 //! that the process used.
 
@@ -13,10 +13,10 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use sha2::{Digest as _, Sha256};
-use strongroom_ledger::reserves::{
+use strongroom_eventlog::reserves::{
     Claim, ClientHeader, EpochFacts, SumTree, TreeHashes, check_client,
 };
-use strongroom_ledger::{Digest, Timestamp};
+use strongroom_eventlog::{Digest, Timestamp};
 use uuid::Uuid;
 
 const SIZES: [u32; 3] = [1_000, 100_000, 1_000_000];

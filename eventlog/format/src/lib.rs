@@ -4,7 +4,7 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_ledger::{Chain, Digest, Entry, Payload, Position};
+//! use strongroom_eventlog::{Chain, Digest, Entry, Payload, Position};
 //!
 //! # fn main() -> Result<(), Box<dyn std::error::Error>> {
 //! // A command and the event that followed from it.

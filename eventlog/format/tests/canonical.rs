@@ -9,8 +9,8 @@
 )]
 
 use proptest::prelude::*;
-use strongroom_ledger::export::{ExportError, Pair, Reader, Writer};
-use strongroom_ledger::{
+use strongroom_eventlog::export::{ExportError, Pair, Reader, Writer};
+use strongroom_eventlog::{
     Chain, Digest, ENTRY_LIMIT, Entry, EntryError, Head, MAX_INTEGER, PAYLOAD_LIMIT, Position,
     Timestamp, leaf_hash,
 };

@@ -12,8 +12,8 @@
 
 use std::process::Command;
 
-use strongroom_ledger::export::{Pair, Reader, Writer};
-use strongroom_ledger::{
+use strongroom_eventlog::export::{Pair, Reader, Writer};
+use strongroom_eventlog::{
     Chain, ChainError, Digest, Entry, Payload, Position, Timestamp, leaf_hash,
 };
 
@@ -162,7 +162,7 @@ fn python(script: &str, pairs: &[Pair]) -> (bool, String) {
 
 #[test]
 fn the_auditors_scripts_print_the_head() {
-    let mut tree = strongroom_ledger::Frontier::new();
+    let mut tree = strongroom_eventlog::Frontier::new();
     for pair in pairs() {
         tree.push(leaf_hash(&pair.entry), |_, _, _| {});
     }

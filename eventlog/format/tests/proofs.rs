@@ -12,10 +12,10 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use proptest::prelude::*;
-use strongroom_ledger::export::Reader;
-use strongroom_ledger::tree::{prove_consistency, prove_inclusion};
-use strongroom_ledger::witness::{SIZE_CONTENT_TYPE, accept};
-use strongroom_ledger::{
+use strongroom_eventlog::export::Reader;
+use strongroom_eventlog::tree::{prove_consistency, prove_inclusion};
+use strongroom_eventlog::witness::{SIZE_CONTENT_TYPE, accept};
+use strongroom_eventlog::{
     AddCheckpoint, Checkpoint, Digest, Frontier, KeyName, LogKeys, LogVerifier, Note, NoteError,
     Payload, ProofError, Receipt, ReceiptError, Tile, Tiles, Timestamp, TreeHead, UnprovenReceipt,
     WitnessKey, WitnessPolicy, WitnessRefusal, WitnessedCheckpointError, cosignature, leaf_hash,

@@ -15,8 +15,8 @@
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use proptest::prelude::*;
-use strongroom_ledger::Digest;
-use strongroom_ledger::reserves::{
+use strongroom_eventlog::Digest;
+use strongroom_eventlog::reserves::{
     Chunk, Claim, ClientError, ClientHeader, EpochFacts, SumTree, TreeError, TreeHashes,
     check_client, liabilities_root,
 };

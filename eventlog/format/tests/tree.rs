@@ -10,11 +10,11 @@
 #[path = "../../../tests/fixtures/src/repetitions.rs"]
 mod repetitions;
 
-use strongroom_ledger::tree::{
+use strongroom_eventlog::tree::{
     consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root, root_tiles,
     verify_consistency, verify_inclusion,
 };
-use strongroom_ledger::{Digest, Frontier, Tile, Tiles, TreeHead, leaf_hash};
+use strongroom_eventlog::{Digest, Frontier, Tile, Tiles, TreeHead, leaf_hash};
 use tlog_tiles::tlog;
 
 /// The entries of Certificate Transparency's reference tree.

@@ -1,7 +1,7 @@
 //! A KurrentDB log that is opened only for reading. An *outcome* is the answer to a request with an idempotency key,
 //! stored for its repetitions.
 
-use strongroom_ledger::{Head, Position, leaf_hash};
+use strongroom_eventlog::{Head, Position, leaf_hash};
 use strongroom_store::{
     BoxFuture, OpenError, Options, PAGE_BYTES, PAGE_LIMIT, RawLog, RawOutcome, RawRow, ReadError,
 };

@@ -8,7 +8,7 @@ use kurrentdb::{
     AppendToStreamOptions, Authentication, Client, Error, ReadStream, ReadStreamOptions,
     RecordedEvent, StreamPosition, StreamState,
 };
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_store::{OpenError, Password, ReadError};
 use tokio::time::{sleep, timeout};
 

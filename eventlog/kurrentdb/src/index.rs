@@ -7,7 +7,7 @@
 
 use std::collections::{BTreeMap, HashMap};
 
-use strongroom_ledger::{Digest, Position, Tile};
+use strongroom_eventlog::{Digest, Position, Tile};
 use strongroom_store::ReadError;
 use strongroom_store::backend::{CompletedHashes, Source, Subtree, check_width};
 

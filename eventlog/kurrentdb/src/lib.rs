@@ -7,8 +7,8 @@
 //!
 //! ```no_run
 //! use strongroom_store::{AppendLog as _, Options, Position, ReadLog as _};
-//! use strongroom_store_kurrentdb::KurrentLog;
-//! # use strongroom_test_log::append_after;
+//! use strongroom_kurrentdb::KurrentLog;
+//! # use strongroom_store_testkit::append_after;
 //!
 //! # #[tokio::main]
 //! # async fn main() -> Result<(), Box<dyn std::error::Error>> {

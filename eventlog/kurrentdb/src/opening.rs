@@ -1,7 +1,7 @@
 //! Reads and verifies the whole log when it is opened. A stream from which the server may delete
 //! entries is refused. An *outcome* is the answer to a request with an idempotency key, stored for its repetitions.
 
-use strongroom_ledger::{Chain, ChainError, Position};
+use strongroom_eventlog::{Chain, ChainError, Position};
 use strongroom_store::{ReadError, backend::Tree};
 
 use super::connection::{Connection, ReadFailure};

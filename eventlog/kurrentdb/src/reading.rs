@@ -4,7 +4,7 @@
 use std::sync::{Arc, PoisonError, RwLock, RwLockWriteGuard};
 
 use kurrentdb::RecordedEvent;
-use strongroom_ledger::{ChainError, Digest, Head, Position, Tile};
+use strongroom_eventlog::{ChainError, Digest, Head, Position, Tile};
 use strongroom_store::backend::Continuity;
 use strongroom_store::{
     BoxFuture, PAGE_BYTES, PAGE_LIMIT, ReadError, ReadLog, Record, StoredOutcome, Subscription,

@@ -11,7 +11,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use kurrentdb::{EventData, RecordedEvent};
 use serde::{Deserialize, Serialize};
-use strongroom_ledger::{Digest, Position};
+use strongroom_eventlog::{Digest, Position};
 use strongroom_store::backend::Row;
 use strongroom_store::{Idempotency, ReadError, Record, StoredOutcome};
 use uuid::Uuid;

@@ -6,7 +6,7 @@
 //! the log earlier are then no longer at the stream's end, so they can't store refusals.
 
 use serde::{Deserialize, Serialize};
-use strongroom_ledger::{Digest, Head, Position};
+use strongroom_eventlog::{Digest, Head, Position};
 use strongroom_store::{Idempotency, OpenError, RawOutcome, ReadError, StoredOutcome};
 use uuid::Uuid;
 

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_store::backend::{Batch, Checked, OutcomesByKey, Sequencer};
 use strongroom_store::{AppendError, Idempotency, ReadError};
 

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 
 use rusqlite::{Connection, params};
 use strongroom_store::{PAGE_LIMIT, Position, ReadLog, Record, SqliteLog};
-use strongroom_test_log::{Shared, append_payloads, long_payload};
+use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 
 const ROUND: Duration = Duration::from_millis(250);

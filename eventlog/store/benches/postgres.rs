@@ -19,7 +19,7 @@ use cluster::Cluster;
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{Connection, Row};
 use strongroom_store::{Options, Position, PostgresLog, ReadLog};
-use strongroom_test_log::{Shared, append_payloads, long_payload};
+use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 use tokio::runtime::Runtime;
 
 const ROUND: Duration = Duration::from_millis(250);

@@ -15,7 +15,7 @@ use std::time::{Duration, Instant};
 use rusqlite::{Connection, params};
 use strongroom_store::ledger::{Digest, Frontier, export::Pair, leaf_hash};
 use strongroom_store::{Head, Position, SqliteLog, consistency, inclusion};
-use strongroom_test_log::entry_after;
+use strongroom_store_testkit::entry_after;
 use tokio::runtime::Runtime;
 
 /// How many of its last entries a log verifies when it is opened.

@@ -2,7 +2,7 @@
 //! link this crate (`tests/postgres-es`).
 
 use strongroom_store::{LogLocation, Options};
-use strongroom_test_log::append_payloads;
+use strongroom_store_testkit::append_payloads;
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {

@@ -4,8 +4,8 @@
 //! decided. If another append came first, it is a conflict, and nothing is stored. An append can also
 //! store the answer to its request. If the request is repeated, it gets that answer and no second entry.
 
-use strongroom_ledger::export::Pair;
-use strongroom_ledger::{Digest, Head, PAYLOAD_LIMIT, Position};
+use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::{Digest, Head, PAYLOAD_LIMIT, Position};
 
 /// The most entries in one append.
 pub const ENTRIES_LIMIT: usize = 1024;

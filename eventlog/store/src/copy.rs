@@ -6,8 +6,8 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::io::BufRead;
 
-use strongroom_ledger::export::{ExportError, Pair, Reader};
-use strongroom_ledger::{Chain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
+use strongroom_eventlog::export::{ExportError, Pair, Reader};
+use strongroom_eventlog::{Chain, Digest, Frontier, Head, Position, TreeHead, leaf_hash};
 
 use crate::append::{Append, AppendError, Appended, Idempotency};
 use crate::log::{AppendLog, BoxFuture};
@@ -364,7 +364,7 @@ fn row_position(position: Position) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_ledger::{Digest, Head};
+    use strongroom_eventlog::{Digest, Head};
 
     use super::*;
     use crate::conformance::MemoryLog;

@@ -5,8 +5,8 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
 
-use strongroom_ledger::export::{ExportError, Pair, Reader};
-use strongroom_ledger::{Head, Position, leaf_hash};
+use strongroom_eventlog::export::{ExportError, Pair, Reader};
+use strongroom_eventlog::{Head, Position, leaf_hash};
 
 use crate::log::BoxFuture;
 use crate::log::{RawLog, RawOutcome, RawRow};
@@ -115,7 +115,7 @@ impl RawLog for ExportFile {
 mod tests {
     use std::io::Write;
 
-    use strongroom_ledger::export::Writer;
+    use strongroom_eventlog::export::Writer;
 
     use super::*;
     use crate::conformance::MemoryLog;

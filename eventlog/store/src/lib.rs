@@ -8,7 +8,7 @@
 //! # Example
 //!
 //! ```
-//! use strongroom_ledger::{Digest, Entry, Payload, export::Pair};
+//! use strongroom_eventlog::{Digest, Entry, Payload, export::Pair};
 //! use strongroom_store::{Append, AppendLog as _, Position, ReadLog as _, SqliteLog};
 //!
 //! # #[tokio::main]
@@ -92,4 +92,4 @@ pub mod backend {
     pub use crate::tree::{CompletedHashes, Source, Subtree, Tree, check_width};
 }
 
-pub use strongroom_ledger::{self as ledger, Head, Position};
+pub use strongroom_eventlog::{self as ledger, Head, Position};

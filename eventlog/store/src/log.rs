@@ -4,7 +4,7 @@ use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
 
-use strongroom_ledger::{Digest, Head, Position, Tile};
+use strongroom_eventlog::{Digest, Head, Position, Tile};
 use tokio::sync::watch;
 
 use crate::append::{Append, AppendError, Appended, Idempotency, StoredOutcome};

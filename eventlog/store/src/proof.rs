@@ -3,11 +3,11 @@
 //! which every backend provides. Each proof is verified before it is returned, so damaged tiles are
 //! found here.
 
-use strongroom_ledger::tree::{
+use strongroom_eventlog::tree::{
     TILE_WIDTH, consistency_tiles, inclusion_tiles, prove_consistency, prove_inclusion, root,
     root_tiles, verify_consistency, verify_inclusion,
 };
-use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead};
+use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead};
 
 use crate::log::ReadLog;
 use crate::read::ReadError;

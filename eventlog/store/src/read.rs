@@ -1,6 +1,6 @@
 //! The records that readers get from a log, each checked against its payload, and the errors.
 
-use strongroom_ledger::{ChainError, Digest, Entry, EntryRef, Payload, Position, leaf_hash};
+use strongroom_eventlog::{ChainError, Digest, Entry, EntryRef, Payload, Position, leaf_hash};
 
 /// The most records in one page.
 pub const PAGE_LIMIT: usize = 1000;

@@ -2,8 +2,8 @@
 //! else appended after the caller had read the log, the caller must decide again. All backends
 //! share this code, which uses no storage.
 
-use strongroom_ledger::export::Pair;
-use strongroom_ledger::{Chain, EntryRef, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead};
+use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::{Chain, EntryRef, Head, PAYLOAD_LIMIT, Position, Timestamp, TreeHead};
 
 use crate::append::{Append, AppendError, Appended, ENTRIES_LIMIT, Idempotency};
 use crate::tree::{CompletedHashes, Tree};

@@ -3,8 +3,8 @@
 //! backend only adds some, in the same transaction as the entries that complete them. The leaves
 //! after the last full tile are computed from their entries.
 
-use strongroom_ledger::tree::{TILE_WIDTH, root_tiles};
-use strongroom_ledger::{Digest, Frontier, Position, ProofError, Tile, Tiles, TreeHead};
+use strongroom_eventlog::tree::{TILE_WIDTH, root_tiles};
+use strongroom_eventlog::{Digest, Frontier, Position, ProofError, Tile, Tiles, TreeHead};
 
 use crate::read::ReadError;
 
@@ -179,7 +179,7 @@ pub(crate) fn no_proof(size: u64, error: ProofError) -> ReadError {
 
 #[cfg(test)]
 mod tests {
-    use strongroom_ledger::leaf_hash;
+    use strongroom_eventlog::leaf_hash;
 
     use super::*;
 

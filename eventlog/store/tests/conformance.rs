@@ -1,8 +1,8 @@
 //! Runs the conformance suite, the tests that every backend must pass, on SQLite and in memory.
 
 use strongroom_store::{LogLocation, Options, SqliteLog};
-use strongroom_test_log::MemoryLog;
-use strongroom_test_log::{append_after, as_object, durable_suite, key_values_suite, suite};
+use strongroom_store_testkit::MemoryLog;
+use strongroom_store_testkit::{append_after, as_object, durable_suite, key_values_suite, suite};
 
 #[tokio::test]
 async fn memory_conforms() {

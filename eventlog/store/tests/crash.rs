@@ -27,7 +27,7 @@ use std::time::Duration;
 
 use random::Random;
 use strongroom_store::{AppendError, Head, PAGE_LIMIT, Position, ReadLog, SqliteAudit, SqliteLog};
-use strongroom_test_log::{
+use strongroom_store_testkit::{
     BlockingAudit as _, BlockingLog as _, Shared, TreeTables, answered, request, requested,
 };
 

@@ -1,7 +1,7 @@
 //! The part of the conformance suite about copying a log.
 
-use strongroom_ledger::Position;
-use strongroom_ledger::export::Pair;
+use strongroom_eventlog::Position;
+use strongroom_eventlog::export::Pair;
 
 use super::MemoryLog;
 use super::{append_after, keyed, position, read_all, verify};

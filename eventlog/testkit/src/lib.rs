@@ -18,8 +18,8 @@ mod whole_log;
 
 use std::sync::{Arc, Mutex};
 
-use strongroom_ledger::export::Pair;
-use strongroom_ledger::{
+use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::{
     Chain, Digest, EntryRef, Head, PAYLOAD_LIMIT, Payload, Position, Timestamp, leaf_hash,
 };
 

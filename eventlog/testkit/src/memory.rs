@@ -4,8 +4,8 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use strongroom_ledger::export::Pair;
-use strongroom_ledger::{Digest, Head, Position, Tile, Timestamp, leaf_hash};
+use strongroom_eventlog::export::Pair;
+use strongroom_eventlog::{Digest, Head, Position, Tile, Timestamp, leaf_hash};
 use tokio::sync::watch;
 
 use strongroom_store::Subscription;

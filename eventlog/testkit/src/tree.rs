@@ -6,9 +6,9 @@
 
 use std::collections::BTreeMap;
 
-use strongroom_ledger::tree::verify_consistency;
-use strongroom_ledger::tree::verify_inclusion;
-use strongroom_ledger::{Digest, Frontier, Head, Tile, TreeHead};
+use strongroom_eventlog::tree::verify_consistency;
+use strongroom_eventlog::tree::verify_inclusion;
+use strongroom_eventlog::{Digest, Frontier, Head, Tile, TreeHead};
 
 use super::{append_after, keyed, position, verify};
 use strongroom_store::AppendError;

@@ -4,8 +4,8 @@ use std::io::Write;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 
-use strongroom_ledger::export::Writer;
-use strongroom_ledger::{Chain, Digest, Frontier, Head, Position, Tile, leaf_hash};
+use strongroom_eventlog::export::Writer;
+use strongroom_eventlog::{Chain, Digest, Frontier, Head, Position, Tile, leaf_hash};
 use strongroom_store::copy::{CopyError, check};
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, PAGE_LIMIT, RawLog, ReadError, ReadLog, Record,

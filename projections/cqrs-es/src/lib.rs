@@ -11,7 +11,7 @@
 //! use strongroom_cqrs_es::{Events, Ledger, domain::Position};
 //! # use strongroom_cqrs_es::domain::{Command, Event, Network, Recorded, Stream, account::Opened};
 //! # use strongroom_cqrs_es::store::{AppendLog as _, Head};
-//! # use strongroom_test_log::{MemoryLog, append_payloads};
+//! # use strongroom_store_testkit::{MemoryLog, append_payloads};
 //!
 //! #[derive(Debug, Default, Serialize, Deserialize)]
 //! struct EventTypes(Vec<String>);

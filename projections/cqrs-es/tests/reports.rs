@@ -19,8 +19,8 @@ use strongroom_cqrs_es::domain::account::{
 };
 use strongroom_cqrs_es::domain::{AccountId, Amount, Command, Network, Recorded, Stream};
 use strongroom_cqrs_es::store::{AppendLog, SqliteLog};
-use strongroom_test_log::MemoryLog;
-use strongroom_test_log::append_payloads;
+use strongroom_store_testkit::MemoryLog;
+use strongroom_store_testkit::append_payloads;
 
 include!("reports/movements.rs");
 

@@ -17,7 +17,7 @@ use rusqlite::Connection;
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, fs, io, path::Path};
 use strongroom_domain::{Bytes, Digest, Recorded, Timestamp, approval_key::ApprovalKey};
-use strongroom_ledger::{Frontier, TreeHead};
+use strongroom_eventlog::{Frontier, TreeHead};
 
 /// How many entries of each control an auditor is asked to look at.
 const SAMPLES: usize = 25;

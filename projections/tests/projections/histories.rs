@@ -18,7 +18,7 @@ use strongroom_domain::{
     transfer::{AttemptSigned, Stopped, TransferEvent},
 };
 use strongroom_store::Position;
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
 /// An institution with keys, wallets, accounts and addresses, on a log in memory.

@@ -18,7 +18,7 @@ use strongroom_domain::{
     Asset,
     reserves::{Claims, Total},
 };
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest,
     reserves::{AssetRoot, Claim, EpochFacts, SumTree, TreeError},
 };

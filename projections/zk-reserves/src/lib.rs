@@ -9,8 +9,8 @@
 //! A client checks that the published commitments contain what the institution owes them:
 //!
 //! ```
-//! use strongroom_ledger::reserves::{Claim, ClientHeader};
-//! use strongroom_private_reserves::{Commitments, HiddenError};
+//! use strongroom_eventlog::reserves::{Claim, ClientHeader};
+//! use strongroom_zk_reserves::{Commitments, HiddenError};
 //!
 //! let published = std::fs::read("tests/golden/commitments.json")?;
 //! let commitments: Commitments = serde_json::from_slice(&published)?;
@@ -46,7 +46,7 @@ use curve25519_dalek::ristretto::{CompressedRistretto, RistrettoPoint};
 use ranges::{AMOUNTS, Ranges};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest,
     reserves::{CheckedClaims, Claim, ClientHeader, EpochFacts},
 };

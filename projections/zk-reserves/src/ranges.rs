@@ -6,7 +6,7 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use bulletproofs::{BulletproofGens, PedersenGens, ProofError, RangeProof};
 use curve25519_dalek::{ristretto::CompressedRistretto, scalar::Scalar};
 use merlin::Transcript;
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 
 /// Amounts in one proof. More would make a proof shorter for each amount, but take more memory.
 pub(crate) const AMOUNTS: usize = 32;

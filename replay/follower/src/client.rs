@@ -15,7 +15,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use strongroom_domain::{Bytes, Digest, PersonId};
-use strongroom_ledger::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::Pair};
+use strongroom_eventlog::{ENTRY_LIMIT, PAYLOAD_LIMIT, export::Pair};
 use strongroom_secrets::SecretText;
 use uuid::Uuid;
 

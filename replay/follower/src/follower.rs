@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 use strongroom_domain::{Digest, Head, Recorded, State, charter::CharterInForce};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     EntryRef, Note, NoteError, TreeHead, WitnessPolicy, WitnessedCheckpoint, export::Pair,
     leaf_hash,
 };

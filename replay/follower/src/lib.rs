@@ -8,8 +8,8 @@
 //! use strongroom_domain::Digest;
 //! use strongroom_replay::Finding;
 //! use strongroom_secrets::read_secret_text;
-//! use strongroom_verified_log::{Client, CopyStorage, Follower, Identity, Verified};
-//! # use strongroom_ledger::export::Pair;
+//! use strongroom_follower::{Client, CopyStorage, Follower, Identity, Verified};
+//! # use strongroom_eventlog::export::Pair;
 //!
 //! /// Prints the log instead of keeping it.
 //! struct Printer;

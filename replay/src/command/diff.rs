@@ -5,7 +5,7 @@ use crate::pins::open;
 use clap::Args;
 use serde::Serialize;
 use std::path::PathBuf;
-use strongroom_ledger::{Digest, EntryRef, export::Pair, leaf_hash};
+use strongroom_eventlog::{Digest, EntryRef, export::Pair, leaf_hash};
 use strongroom_replay::{Fault, Finding, Source};
 
 #[derive(Args)]

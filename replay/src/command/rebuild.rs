@@ -4,7 +4,7 @@ use super::verify::print_verdict;
 use crate::{output::Output, pins::PinnedLog};
 use clap::Args;
 use std::path::{Path, PathBuf};
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_projections::Rebuild as NewReadModel;
 use strongroom_replay::{Finding, Verifier};
 

@@ -13,7 +13,7 @@ use strongroom_domain::{
     clients::ClientEvent,
     proposal::{ProposalEvent, ProposedClearance, SetClientStatus, Subject, Withhold},
 };
-use strongroom_ledger::record_commitment;
+use strongroom_eventlog::record_commitment;
 use strongroom_replay::{Fault, Finding};
 
 #[derive(Args)]

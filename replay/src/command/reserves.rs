@@ -12,12 +12,12 @@ use std::{
     path::{Path, PathBuf},
 };
 use strongroom_domain::{Amount, Digest};
-use strongroom_private_reserves::Commitments;
 use strongroom_replay::{
     AuditorData, ClientProof, EpochProof, Finding, ReconcilingItem, WalletGap, read_balances,
     read_client_file, read_hidden, read_policy, read_receipt, reserves,
 };
 use strongroom_secrets::read_secret;
+use strongroom_zk_reserves::Commitments;
 
 #[derive(Args)]
 pub(crate) struct Reserves {

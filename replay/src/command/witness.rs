@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 use strongroom_domain::Bytes;
-use strongroom_ledger::TreeHead;
+use strongroom_eventlog::TreeHead;
 use strongroom_replay::{
     Finding, WitnessKind, create_witness_key, last_seen, read_policy, read_witness_key, serve,
 };

@@ -12,7 +12,7 @@ use crate::{
 use std::fs::{self, File};
 use std::io::{BufWriter, Write};
 use std::path::Path;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest, Frontier,
     export::{Pair, Writer},
     leaf_hash,

@@ -3,7 +3,7 @@
 use crate::finding::{Fault, Finding};
 use crate::name::Origin;
 use serde::{Deserialize, Serialize};
-use strongroom_ledger::{Digest, Head, TreeHead};
+use strongroom_eventlog::{Digest, Head, TreeHead};
 
 /// The manifest's file name.
 pub(crate) const MANIFEST: &str = "manifest.json";

@@ -13,7 +13,7 @@ pub(crate) use segments::Segments;
 
 use sha2::{Digest as _, Sha256};
 use std::{fs::File, io, path::Path};
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 
 /// Entries are small, so many are read or written at once.
 const BUFFER_BYTES: usize = 1 << 20;

@@ -16,7 +16,7 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 use std::sync::Arc;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     EntryRef, Payload,
     export::{Pair, Reader},
     leaf_hash,

@@ -8,8 +8,8 @@ use crate::finding::{Fault, Finding};
 use std::fs::{self, File};
 use std::io::BufReader;
 use std::path::{Path, PathBuf};
-use strongroom_ledger::export::{Pair, Reader};
-use strongroom_ledger::{Digest, leaf_hash};
+use strongroom_eventlog::export::{Pair, Reader};
+use strongroom_eventlog::{Digest, leaf_hash};
 
 /// Reads the segments one after the other.
 pub(crate) struct Segments {

@@ -4,7 +4,7 @@ use crate::finding::Finding;
 use clap::ValueEnum;
 use rand::{RngCore as _, rngs::OsRng};
 use std::path::Path;
-use strongroom_ledger::{KeyName, SEED_BYTES, VerifierKey, WitnessKey};
+use strongroom_eventlog::{KeyName, SEED_BYTES, VerifierKey, WitnessKey};
 use strongroom_secrets::{Existing, read_secret_text, write_durably};
 use zeroize::Zeroizing;
 

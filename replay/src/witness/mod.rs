@@ -14,7 +14,7 @@ use std::fs::File;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::SystemTime;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AcceptedCheckpoint, AddCheckpoint, Checkpoint, Digest, LogVerifier, Note, NoteSignature,
     TreeHead, WitnessKey, WitnessPolicy, WitnessRefusal,
     witness::{SIZE_CONTENT_TYPE, accept},
@@ -214,7 +214,8 @@ fn last_cosigned(folder: &Path, verifier: &LogVerifier) -> Result<Option<TreeHea
             "the witness's last checkpoint is damaged, so create a new key and a new folder";
         Finding::io(&path, format!("{advice}: {error}"))
     };
-    let note: Note = text.parse().map_err(|error: strongroom_ledger::NoteError| damaged(&error))?;
+    let note: Note =
+        text.parse().map_err(|error: strongroom_eventlog::NoteError| damaged(&error))?;
     let signed = verifier.verify(&note).map_err(|error| damaged(&error))?;
     Ok(Some(signed.head()))
 }

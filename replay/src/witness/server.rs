@@ -11,7 +11,7 @@ use std::io;
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
-use strongroom_ledger::NOTE_LIMIT;
+use strongroom_eventlog::NOTE_LIMIT;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 

@@ -19,13 +19,13 @@ use strongroom_domain::{
     Bytes, Command, Intent, Network, ProposalId, Recorded, key::Protocol, proposal::Subject,
     statement::Answer, transfer::AttemptSigned,
 };
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest, Entry, Head, Payload, Position,
     export::{Pair, Reader, Writer},
     leaf_hash,
 };
 use strongroom_store::{Options, PostgresLog, SqliteAudit, SqliteLog};
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 use uuid::Uuid;
 
 /// The seed of the Ethereum wallet's key.

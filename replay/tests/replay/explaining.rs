@@ -169,7 +169,7 @@ async fn as_of_shows_the_state_at_that_time() {
     assert_eq!(past_state["transfers"].as_object().unwrap().len(), 1);
     assert_eq!(as_of("1")["wallets"].as_array().unwrap().len(), 0);
     // Each entry here has its own microsecond, so its time identifies it.
-    let entry = strongroom_ledger::Entry::parse(&pairs[hold_position - 1].entry).unwrap();
+    let entry = strongroom_eventlog::Entry::parse(&pairs[hold_position - 1].entry).unwrap();
     let by_time = as_of(&entry.time.to_string());
     assert_eq!(by_time["accounts"], as_of(&by_time["head"]["position"].to_string())["accounts"]);
     // At the last entry the state equals that of `verify`.

@@ -14,7 +14,7 @@ use strongroom_domain::{
     statement::Answer,
     transfer::{AttemptSigned, TransferEvent},
 };
-use strongroom_ledger::export::Pair;
+use strongroom_eventlog::export::Pair;
 use strongroom_replay::Fault;
 
 fn code(fault: Fault) -> i32 {

@@ -16,7 +16,7 @@ use strongroom_domain::{
     proposal::Subject,
     statement,
 };
-use strongroom_ledger::record_commitment;
+use strongroom_eventlog::record_commitment;
 use strongroom_replay::Fault;
 use uuid::Uuid;
 

@@ -9,7 +9,7 @@ async fn diff_finds_the_first_different_entry() {
     let pairs = book.pairs();
     let log = book.log.to_str().unwrap();
     let other = book.file("other.jsonl");
-    let diff = |other_pairs: &[strongroom_ledger::export::Pair]| {
+    let diff = |other_pairs: &[strongroom_eventlog::export::Pair]| {
         std::fs::write(&other, bytes(other_pairs)).unwrap();
         run(&["diff", log, other.to_str().unwrap()])
     };

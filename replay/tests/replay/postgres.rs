@@ -5,7 +5,7 @@ use crate::book::{house, house_at, live, run};
 use crate::cluster::Cluster;
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 #[tokio::test]
 async fn a_log_on_postgresql_gives_the_same_result_as_a_file() {

@@ -36,9 +36,9 @@ use strongroom_domain::{
     statement::{self, Answer},
     transfer::AttemptSigned,
 };
-use strongroom_ledger::reserves::{AssetRoot, Claim, ClientHeader, EpochFacts, TreeError};
-use strongroom_private_reserves::Amounts;
+use strongroom_eventlog::reserves::{AssetRoot, Claim, ClientHeader, EpochFacts, TreeError};
 use strongroom_replay::Fault;
+use strongroom_zk_reserves::Amounts;
 use uuid::Uuid;
 
 /// The epoch's secret, from which the trees are built.

@@ -13,10 +13,10 @@ use strongroom_domain::{
     proposal::Subject,
     statement,
 };
-use strongroom_ledger::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
+use strongroom_eventlog::{KeyName, LogKeys, Note, WitnessPolicy, export::Pair};
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 /// The certificate that the quorum signs. Resumptions with smaller numbers may have been given up.
 fn certificate(world: &World, number: u32, abandoned: Head) -> LogResumed {

@@ -159,7 +159,7 @@ async fn parquet_files_have_a_row_for_each_event() {
     assert_eq!(rows[0].get_string(4).unwrap(), "found");
     let mut rows = rows.iter();
     for pair in &pairs {
-        let entry = strongroom_ledger::Entry::parse(&pair.entry).unwrap();
+        let entry = strongroom_eventlog::Entry::parse(&pair.entry).unwrap();
         let recorded = crate::book::recorded(pair);
         for recorded_event in recorded.each() {
             let row = rows.next().unwrap();

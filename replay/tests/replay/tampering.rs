@@ -4,10 +4,10 @@
 
 use crate::book::{Book, bytes, head, read, rechained, reworded, run};
 use std::io::Cursor;
-use strongroom_ledger::{export::Pair, leaf_hash};
+use strongroom_eventlog::{export::Pair, leaf_hash};
 use strongroom_replay::{Expected, Fault, Source, Verifier, verify};
 use strongroom_store::SqliteAudit;
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()

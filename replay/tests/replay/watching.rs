@@ -8,7 +8,7 @@ use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AddCheckpoint, Digest, NoteSignature, TreeHead, VerifierKey, export::Pair, leaf_hash,
 };
 
@@ -99,7 +99,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(run(&init).0, UNREADABLE, "a key is never made over");
 
     let witness = served(folder);
-    let hash = strongroom_ledger::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
+    let hash = strongroom_eventlog::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
     let monitored = format!("/{hash}/checkpoint");
     assert_eq!(witness.ask("GET", &monitored, "").0, 404, "nothing was cosigned");
     let first = tree(&pairs[..10]);
@@ -140,7 +140,7 @@ async fn a_witness_cosigns_only_what_continues_what_it_saw() {
     assert_eq!(witness.add(10, proof, tree(&pairs)).0, 200);
     let (status, _, shown) = witness.ask("GET", &monitored, "");
     assert_eq!(status, 200);
-    let shown: strongroom_ledger::Note = shown.parse().unwrap();
+    let shown: strongroom_eventlog::Note = shown.parse().unwrap();
     assert_eq!(policy().logs()[0].verify(&shown).unwrap().head(), tree(&pairs));
     assert!(public.signed(&shown).unwrap().is_some());
 
@@ -201,7 +201,7 @@ async fn a_damaged_checkpoint_file_is_an_error() {
     let head = tree(&book.pairs());
     assert_eq!(witness.add(0, Vec::new(), head).0, 200);
     drop(witness);
-    let hash = strongroom_ledger::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
+    let hash = strongroom_eventlog::Digest::of(policy().logs()[0].origin().as_str().as_bytes());
     let memory = folder.join(format!("state/{hash}.checkpoint"));
     let text = std::fs::read_to_string(&memory).unwrap();
     let size = format!("\n{}\n", head.size);

@@ -7,7 +7,7 @@ use crate::world::{
     signer,
 };
 use std::path::{Path, PathBuf};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AddCheckpoint, Digest, Frontier, KeyAlgorithm, KeyName, LogKeys, Note, Timestamp, TreeHead,
     VerifierKey, WitnessKey, WitnessPolicy, export::Pair, leaf_hash, node_hash, witness::accept,
 };

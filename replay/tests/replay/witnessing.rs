@@ -4,11 +4,11 @@
 use crate::book::{Book, bytes, house, live, read, run};
 use crate::witnesses::{cosigned, files, key, path, policy, request, signed, tree};
 use std::path::Path;
-use strongroom_ledger::{AddCheckpoint, Note, Receipt, TreeHead, export::Pair, leaf_hash};
+use strongroom_eventlog::{AddCheckpoint, Note, Receipt, TreeHead, export::Pair, leaf_hash};
 use strongroom_replay::{Fault, Witness, read_policy, read_receipt};
 use strongroom_secrets::hd::check_words;
 use strongroom_store::SqliteAudit;
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 fn code(fault: Fault) -> i32 {
     fault.exit_code().into()

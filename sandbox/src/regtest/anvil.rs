@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 use strongroom_chains::{ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Network};
-use strongroom_node_clients::{Credentials, Endpoint, EthereumNode};
+use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 
 use super::bitcoin_regtest::text;
 use super::process::{Folder, Process, free_port};

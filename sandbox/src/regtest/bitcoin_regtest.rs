@@ -6,7 +6,7 @@ use bitcoin::Script;
 use bitcoin::bech32::{Fe32, Hrp, segwit};
 use serde_json::Value;
 use strongroom_chains::bitcoin::{Chain, address_of_script};
-use strongroom_node_clients::{BitcoinNode, Endpoint};
+use strongroom_rpc::{BitcoinNode, Endpoint};
 
 use super::{Btcd, Core, RpcFault, find};
 

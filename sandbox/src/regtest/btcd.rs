@@ -15,7 +15,7 @@ use bitcoin::hashes::Hash as _;
 use bitcoin::{Amount, OutPoint, ScriptBuf};
 use serde_json::{Value, json};
 use strongroom_chains::bitcoin::Destination;
-use strongroom_node_clients::{Credentials, Endpoint};
+use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, CASH, Network, text};
 use super::faucet::Faucet;

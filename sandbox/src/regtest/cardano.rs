@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_node_clients::CardanoNode;
+use strongroom_rpc::CardanoNode;
 
 use super::bitcoin_regtest::text;
 use super::memory_node::MemoryNode;

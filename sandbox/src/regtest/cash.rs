@@ -6,7 +6,7 @@ use std::path::Path;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use strongroom_node_clients::{Credentials, Endpoint};
+use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BitcoinRegtest, CASH, Network, text};
 use super::process::{Folder, Process, free_port};

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use serde_json::{Value, json};
-use strongroom_node_clients::{Credentials, Endpoint};
+use strongroom_rpc::{Credentials, Endpoint};
 
 use super::bitcoin_regtest::{BITCOIN, BitcoinRegtest, LITECOIN, Network, text};
 use super::process::{Folder, Process, free_port};

@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_node_clients::SolanaNode;
+use strongroom_rpc::SolanaNode;
 
 use super::bitcoin_regtest::text;
 use super::memory_node::MemoryNode;

@@ -12,7 +12,7 @@ use starknet_types_core::felt::Felt;
 use starknet_types_core::hash::{Pedersen, StarkHash as _};
 use strongroom_chains::starknet::{felt, keccak, submission};
 use strongroom_domain::Network;
-use strongroom_node_clients::StarknetNode;
+use strongroom_rpc::StarknetNode;
 
 use super::bitcoin_regtest::text;
 use super::find;

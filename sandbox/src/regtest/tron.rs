@@ -5,7 +5,7 @@ use std::ops::Deref;
 
 use serde_json::json;
 use strongroom_domain::Network;
-use strongroom_node_clients::TronNode;
+use strongroom_rpc::TronNode;
 
 use super::bitcoin_regtest::text;
 use super::memory_node::MemoryNode;

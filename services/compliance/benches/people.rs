@@ -17,7 +17,7 @@ use strongroom_compliance::{
     private::{Kind, Person, Record, Store, open_tables},
 };
 use strongroom_domain::{ClientId, Digest, Timestamp, policy::Label, subjects::Purpose};
-use strongroom_sanctions_lists::{Entry, File, Names};
+use strongroom_sanctions::{Entry, File, Names};
 use strongroom_secrets::{Secret, WrappingPassphrase};
 use strongroom_store::LogLocation;
 use uuid::Uuid;

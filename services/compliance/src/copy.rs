@@ -10,9 +10,9 @@ use std::{
     },
 };
 use strongroom_domain::{Digest, Stream};
-use strongroom_ledger::export::Pair;
+use strongroom_eventlog::export::Pair;
+use strongroom_follower::{CopyStorage, Verified};
 use strongroom_replay::Finding;
-use strongroom_verified_log::{CopyStorage, Verified};
 use tokio::sync::broadcast;
 
 /// How many entries are read at once.

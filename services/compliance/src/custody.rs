@@ -34,10 +34,10 @@ use strongroom_domain::{
     observation::{ChainFact, Observation},
     statement, subjects,
 };
-use strongroom_job_worker::{Log, StepError, Wake};
-use strongroom_node_clients::ReadState;
+use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
 use strongroom_replay::Finding;
-use strongroom_verified_log::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
+use strongroom_rpc::ReadState;
+use strongroom_worker::{Log, StepError, Wake};
 use tokio::{
     sync::{broadcast, watch},
     time::timeout,

@@ -33,7 +33,7 @@
 //! # Where to start
 //!
 //! - [`Custody`]: the verified log, and what this server can have recorded in it.
-//! - [`Lists`]: reads sanctions lists. It is a job of the [worker](strongroom_job_worker), like all
+//! - [`Lists`]: reads sanctions lists. It is a job of the [worker](strongroom_worker), like all
 //!   that this server does by itself.
 //! - [`Desk`]: everything else that it stores.
 //! - [`private::Store`]: personal data, and how it is erased.

@@ -16,9 +16,9 @@ use strongroom_domain::{
     lists::{ListRead, MAX_CHANGES},
     policy::{Label, ListRules},
 };
-use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};
-use strongroom_sanctions_lists::{File, SOURCES, Source};
+use strongroom_sanctions::{File, SOURCES, Source};
 use strongroom_secrets::{Existing, write_durably};
+use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};
 
 /// How often a list is read at least.
 const READ_INTERVAL_S: u64 = 86_400;

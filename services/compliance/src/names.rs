@@ -23,9 +23,9 @@ use strongroom_domain::{
     policy::{ComplianceRules, Label, ListRules},
     subjects::Purpose,
 };
-use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
-use strongroom_sanctions_lists::{File, Name, Names, Source};
-use strongroom_verified_log::VerifiedLog;
+use strongroom_follower::VerifiedLog;
+use strongroom_sanctions::{File, Name, Names, Source};
+use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 
 /// The folder with the people whose names are new.
 const NEW_NAMES_FOLDER: &str = "new-names";

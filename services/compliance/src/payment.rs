@@ -5,7 +5,7 @@ use crate::private::GENERAL;
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Network, State, Stream, clearance::About, transfer::Transfer,
 };
-use strongroom_job_worker::Wakeup;
+use strongroom_worker::Wakeup;
 use uuid::Uuid;
 
 #[derive(Clone, PartialEq, Eq, Debug)]

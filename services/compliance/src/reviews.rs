@@ -11,7 +11,7 @@ use strongroom_domain::{
     clearance::{About, Check, Party, Verdict},
     clearance_status, newest_answer,
 };
-use strongroom_verified_log::VerifiedLog;
+use strongroom_follower::VerifiedLog;
 use uuid::Uuid;
 
 /// The folder with a file for each payment that is sampled or that a case stops. The file names

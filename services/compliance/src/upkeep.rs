@@ -23,7 +23,7 @@ use strongroom_domain::{
         Purpose, Subjects,
     },
 };
-use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 
 const DAY_S: u64 = 86_400;
 /// A year in seconds, with a quarter of a leap day.

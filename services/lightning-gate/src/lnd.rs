@@ -307,7 +307,7 @@ impl Lnd {
         let certificate = CertificateDer::from_pem_file(file)
             .map_err(|error| format!("{}: {error}", file.display()))?;
         let http = Client::builder()
-            .use_preconfigured_tls(strongroom_signer_connection::anonymous(certificate)?)
+            .use_preconfigured_tls(strongroom_transport::anonymous(certificate)?)
             .no_proxy()
             .redirect(Policy::none())
             .connect_timeout(ANSWER_TIMEOUT)

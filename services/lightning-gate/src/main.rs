@@ -15,7 +15,7 @@ use strongroom_secrets::{
     Existing, LogOutput, Memory, harden, make_private_folder, outlive_terminal, read_binary_secret,
     write_durably,
 };
-use strongroom_signer_connection::{TlsKey, listening};
+use strongroom_transport::{TlsKey, listening};
 use tokio::{
     net::TcpListener,
     runtime::Runtime,

@@ -11,7 +11,7 @@ use sqlx::{
 };
 use std::collections::BTreeMap;
 use strongroom_domain::Digest;
-use strongroom_ledger::TreeHead;
+use strongroom_eventlog::TreeHead;
 use strongroom_projections::{Change, FORMAT, Row};
 use strongroom_replay::Finding;
 use tokio::runtime::Runtime;

@@ -18,9 +18,9 @@ use std::{
     process::ExitCode,
 };
 use strongroom_domain::{AccountId, Digest};
+use strongroom_follower::{Client, Follower, Identity};
 use strongroom_replay::{Finding, Source};
 use strongroom_secrets::{outlive_terminal, read_secret_text};
-use strongroom_verified_log::{Client, Follower, Identity};
 use uuid::Uuid;
 
 /// Verifies the log of an institution, and answers questions about it from a database of your own.

@@ -4,7 +4,7 @@
 //! the Merkle tree. Those of the lowest level are hashes of entries.
 
 use crate::database::{Database, integer};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Digest, NoteError, PolicyTextError, Receipt, Tile, Tiles, WitnessPolicy, leaf_hash,
     tree::{TILE_WIDTH, inclusion_tiles, prove_inclusion},
 };

@@ -6,10 +6,10 @@
 use crate::database::{self, Batch, Database, integer};
 use std::{cmp::Reverse, mem};
 use strongroom_domain::Digest;
-use strongroom_ledger::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::Pair, leaf_hash};
+use strongroom_eventlog::{Frontier, WitnessPolicy, WitnessedCheckpoint, export::Pair, leaf_hash};
+use strongroom_follower::{CopyStorage, Verified};
 use strongroom_projections::Changes;
 use strongroom_replay::Finding;
-use strongroom_verified_log::{CopyStorage, Verified};
 
 /// How many entries to read at once.
 const BATCH: u64 = 500;

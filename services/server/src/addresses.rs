@@ -111,7 +111,7 @@ impl ListeningAddresses {
         let origins = origins.map(|(name, sign_in)| (name, sign_in.site().origin().to_owned()));
         let address = ServerAddress {
             origins: Arc::new(origins.collect()),
-            ..ServerAddress::only(strongroom_pages::offers)
+            ..ServerAddress::only(strongroom_console::offers)
         };
         let shared = Shared::new(application, sign_in, address, &config.limits);
         let graph = graph(&shared, &config.limits)?;
@@ -170,13 +170,13 @@ fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
     rest::api()
         // Not for pages, because they contain the CSRF token.
         .route_layer(middleware::from_fn(rest::tag_and_compress))
-        .merge(strongroom_pages::routes())
+        .merge(strongroom_console::routes())
         .route("/graphql", queries)
         // The last layer sees a request first.
         .route_layer(middleware::from_fn_with_state(shared.clone(), rest::authentication::check))
         .route_layer(middleware::from_fn_with_state(
             shared.address.clone(),
-            strongroom_pages::serve_own_sections,
+            strongroom_console::serve_own_sections,
         ))
         .fallback(rest::system::nowhere)
         .method_not_allowed_fallback(rest::system::not_this_method)
@@ -184,7 +184,7 @@ fn router(shared: Shared, graph: Graph, limits: &Limits) -> Router {
         .layer(middleware::from_fn_with_state(limits.request_timeout_s, rest::limits::time))
         .layer(middleware::from_fn_with_state(
             shared.address.clone(),
-            strongroom_pages::finish_pages,
+            strongroom_console::finish_pages,
         ))
         .layer(middleware::from_fn_with_state(shared.clone(), rest::system::headers))
         .with_state(shared)

@@ -11,8 +11,8 @@ use strongroom_api::{
 };
 use strongroom_projections::evidence::read_controls;
 use strongroom_secrets::read_secret;
-use strongroom_signer_connection::TlsKey;
 use strongroom_store::{LogLocation, PostgresLog};
+use strongroom_transport::TlsKey;
 
 use crate::{ServeError, data_directory::DataDirectory, jobs, prices, witness::HttpWitness};
 

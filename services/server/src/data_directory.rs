@@ -19,9 +19,9 @@ use strongroom_domain::{
     Bytes, LogId, State,
     charter::{CharterInForce, TlsPublicKey},
 };
-use strongroom_ledger::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
+use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
-use strongroom_signer_connection::TlsKey;
+use strongroom_transport::TlsKey;
 
 const LOG_KEY: &str = "log-key.sealed";
 const LOG_KEY_CONTEXT: &str = "strongroom/log-key/v1";

@@ -31,8 +31,8 @@ use strongroom_commands::{
     worker::{StepError, Worker},
 };
 use strongroom_projections::Projections;
-use strongroom_signer_connection::{TlsKey, connecting};
 use strongroom_store::BoxFuture;
+use strongroom_transport::{TlsKey, connecting};
 use tokio::time::Instant;
 
 use crate::{

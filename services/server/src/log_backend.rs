@@ -3,9 +3,9 @@
 
 use std::{sync::Arc, time::Duration};
 
-use strongroom_store::{AppendLog, LogLocation, OpenError, Options, RawLog};
 #[cfg(feature = "kurrentdb")]
-use strongroom_store_kurrentdb::{KurrentAudit, KurrentLog};
+use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
+use strongroom_store::{AppendLog, LogLocation, OpenError, Options, RawLog};
 
 /// How often a standby tries to open the log.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);

@@ -16,15 +16,15 @@ use strongroom_commands::{
     signers::{SignerClaim, SignerCopies},
 };
 use strongroom_domain::{Recorded, SignerId, audit::Audited, charter::CharterInForce};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Chain,
     export::{Reader, Writer},
 };
-use strongroom_signer_connection::TlsKey;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
     copy::{CopyError, append_export},
 };
+use strongroom_transport::TlsKey;
 
 use crate::{ServeError, data_directory::DataDirectory, jobs};
 

@@ -62,7 +62,7 @@ fn error_as_text<T>(
 #[cfg(test)]
 mod tests {
     use strongroom_secrets::Secret;
-    use strongroom_test_log::MemoryLog;
+    use strongroom_store_testkit::MemoryLog;
 
     use super::*;
 

@@ -101,7 +101,7 @@ impl Witness for HttpWitness {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use strongroom_ledger::Digest;
+    use strongroom_eventlog::Digest;
 
     #[test]
     fn a_request_has_the_form_of_the_protocol() {

@@ -15,7 +15,7 @@ use strongroom_domain::charter::{self, Enrolment, LogPin, TlsPublicKey};
 use strongroom_secrets::read_secret;
 use strongroom_signer::identity::Identity;
 use strongroom_signer::order::{Signer, SignerParts};
-use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting};
+use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 
 use super::forge::clock;
 

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock};
 
 use sha2::{Digest, Sha256};
 use strongroom_secrets::{DisposableKeys, KekKind, KeyEncryption, Secret, WrapError};
-use strongroom_vault_client::{Vault, VaultError};
+use strongroom_vault::{Vault, VaultError};
 
 use crate::pkcs11::{TimedToken, TokenError, WrappingKey};
 

@@ -41,4 +41,4 @@ mod stores;
 pub use config::{Sealing, TokenConfig};
 pub use kek::{TokenKek, VaultKek};
 pub use stores::{KeyStores, KeyStoresError};
-pub use strongroom_vault_client::VaultConfig;
+pub use strongroom_vault::VaultConfig;

@@ -5,7 +5,7 @@ use std::{path::Path, sync::Arc, time::Duration};
 use strongroom_secrets::{
     DisposableKeys, KeySource, SecretFileError, WrappingPassphrase, read_secret,
 };
-use strongroom_vault_client::{Vault, VaultConfig, VaultError};
+use strongroom_vault::{Vault, VaultConfig, VaultError};
 use thiserror::Error;
 
 use crate::{

@@ -25,7 +25,7 @@ use strongroom_signer::{
         seed::{self, Source},
     },
 };
-use strongroom_signer_connection::{
+use strongroom_transport::{
     MEDIUM_FILE,
     codes::{CodeError, Content, Scan, check_size, show, until_enter},
 };

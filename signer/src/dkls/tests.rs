@@ -16,7 +16,7 @@ use proptest::prelude::*;
 use serde::{Serialize, de::DeserializeOwned};
 use strongroom_chains::threshold::MAX_ECDSA_HASHES;
 use strongroom_secrets::Secret;
-use strongroom_signer_connection::MAX_BODY;
+use strongroom_transport::MAX_BODY;
 
 use super::{
     Dkls23, DklsPublic, DklsShare,

@@ -26,7 +26,7 @@ use strongroom_chains::{
     },
 };
 use strongroom_domain::key::Protocol;
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use strongroom_secrets::Secret;
 use zeroize::{Zeroize as _, Zeroizing};
 

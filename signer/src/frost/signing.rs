@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use frost_core::{SigningPackage, keys::KeyPackage, round1, round2};
 use rand::rngs::OsRng;
 use strongroom_chains::threshold::frost::{encode_list, participants, signing_packages};
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use zeroize::Zeroizing;
 
 use super::{FrostShare, Suite, damaged};

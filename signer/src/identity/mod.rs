@@ -16,13 +16,13 @@ use strongroom_domain::{
     charter::{self, TlsPublicKey},
     signer::Running,
 };
-use strongroom_ledger::{KeyError, KeyName, WitnessKey};
+use strongroom_eventlog::{KeyError, KeyName, WitnessKey};
 use strongroom_secrets::{
     DurableFileError, Existing, KeySource, SealError, Sealer, Secret, SecretText,
     hd::{Words, ed25519_key},
     own_program, write_durably,
 };
-use strongroom_signer_connection::{TlsKey, listening};
+use strongroom_transport::{TlsKey, listening};
 use thiserror::Error;
 use uuid::Uuid;
 

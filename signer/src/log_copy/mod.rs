@@ -1,4 +1,4 @@
-//! The signer's own copy of the log, in the export format (`strongroom_ledger::export`), so that
+//! The signer's own copy of the log, in the export format (`strongroom_eventlog::export`), so that
 //! auditors can check it. It only becomes shorter than the journal's head if a quorum gave up its
 //! last entries.
 //!
@@ -12,7 +12,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Chain, ChainError, Digest, EntryRef, Head, PAYLOAD_LIMIT, Position,
     export::{ExportError, Pair, Reader, Writer},
 };

@@ -4,7 +4,7 @@
 
 use std::{fs, path::Path};
 
-use strongroom_ledger::{Entry, EntryRef, Head, Payload, Position, Timestamp, leaf_hash};
+use strongroom_eventlog::{Entry, EntryRef, Head, Payload, Position, Timestamp, leaf_hash};
 use tempfile::tempdir;
 
 use super::{LogCopy, LogCopyError, Opened};

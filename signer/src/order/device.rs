@@ -9,7 +9,7 @@ use strongroom_domain::{
     protocol::Reply,
 };
 use strongroom_keystore::pkcs11::{KeyKind, TimedToken, TokenError, TokenKey, possession_digest};
-use strongroom_vault_client::{Vault, VaultError};
+use strongroom_vault::{Vault, VaultError};
 
 use super::{
     OrderError, Signer, corrupt, logged_key, not_a_participant, refuse,

@@ -35,10 +35,10 @@ use strongroom_domain::{
     signer::ProgramReport,
     transfer::Transfer,
 };
+use strongroom_eventlog::TreeHead;
 use strongroom_keystore::pkcs11::TimedToken;
-use strongroom_ledger::TreeHead;
 use strongroom_secrets::{Sealer, own_program};
-use strongroom_vault_client::Vault;
+use strongroom_vault::Vault;
 
 use crate::{
     consumption::{AbstainError, Consumptions},

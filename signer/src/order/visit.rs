@@ -17,7 +17,7 @@ use strongroom_domain::{
     statement,
     transfer::{Attempts, BatchPayout, ReturnPurpose, Transfer, TransferRequest},
 };
-use strongroom_ledger::TreeHead;
+use strongroom_eventlog::TreeHead;
 use thiserror::Error;
 
 use super::{OrderError, Signer, refuse};

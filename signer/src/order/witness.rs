@@ -6,7 +6,7 @@
 use std::sync::RwLockWriteGuard;
 
 use strongroom_domain::{Refusal, Rule, charter::CharterInForce, protocol::Reply};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AddCheckpoint, Digest, KeyName, Note, Timestamp, TreeHead, WitnessRefusal, WitnessedCheckpoint,
     witness::accept,
 };
@@ -154,7 +154,7 @@ fn require_own_tree(follower: &Follower, tree: TreeHead) -> Result<(), OrderErro
 
 /// Whether the checkpoint belongs to another history, whatever its proof says.
 fn is_fork(follower: &Follower, request: &AddCheckpoint) -> bool {
-    let checkpoint: Result<strongroom_ledger::Checkpoint, _> = request.checkpoint.text().parse();
+    let checkpoint: Result<strongroom_eventlog::Checkpoint, _> = request.checkpoint.text().parse();
     checkpoint.is_ok_and(|checkpoint| {
         let TreeHead { size, root } = checkpoint.head();
         follower.roots().at(size).is_some_and(|own| own != root)

@@ -10,7 +10,7 @@ use std::{
 
 use rustls::{ServerConfig, ServerConnection};
 use strongroom_domain::charter::TlsPublicKey;
-use strongroom_signer_connection::{Frame, Inbox, encode, explain_handshake, read_public_key};
+use strongroom_transport::{Frame, Inbox, encode, explain_handshake, read_public_key};
 
 use super::server::Limits;
 

@@ -17,7 +17,7 @@ use std::{
 };
 
 use rustls::ServerConfig;
-use strongroom_signer_connection::{Frame, Inbox};
+use strongroom_transport::{Frame, Inbox};
 
 use super::{PinnedServers, connection::Connection};
 

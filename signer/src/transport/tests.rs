@@ -15,7 +15,7 @@ use rustls::{
 };
 use strongroom_domain::charter::TlsPublicKey;
 use strongroom_secrets::Secret;
-use strongroom_signer_connection::{HEADER, MAX_BODY, TLS_NAME, TlsKey, connecting, encode};
+use strongroom_transport::{HEADER, MAX_BODY, TLS_NAME, TlsKey, connecting, encode};
 
 use super::{Limits, PinnedServers, Server};
 use crate::identity::Identity;

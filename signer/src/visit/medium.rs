@@ -8,8 +8,8 @@ use strongroom_domain::{
     Position, Refusal, Rule,
     protocol::{LogEntry, Order, Reply},
 };
-use strongroom_ledger::EntryRef;
-use strongroom_signer_connection::MAX_BODY;
+use strongroom_eventlog::EntryRef;
+use strongroom_transport::MAX_BODY;
 use thiserror::Error;
 
 use crate::order::Signer;

@@ -120,12 +120,12 @@ fn a_share_with_any_changed_bit_is_refused() {
     let vault = TestVault::start();
     vault.make_kek("kek");
     // Uses the socket, because two thousand TLS handshakes take long.
-    let client = strongroom_vault_client::VaultConfig {
+    let client = strongroom_vault::VaultConfig {
         address: format!("unix:{}", vault.socket().display()).parse().unwrap(),
         ca_certificate: None,
         ..vault.settings()
     };
-    let client = Arc::new(strongroom_vault_client::Vault::new(client).unwrap());
+    let client = Arc::new(strongroom_vault::Vault::new(client).unwrap());
     let source = KeySource::External(Arc::new(VaultKek::new(client, "kek".to_owned())));
     let (sealer, path) = sealed(home.path(), &source);
     let bytes = fs::read(&path).unwrap();

@@ -6,7 +6,7 @@ use std::{fs, path::PathBuf, time::Duration};
 use ed25519_dalek::{Signature, VerifyingKey};
 use serde_json::json;
 use strongroom_secrets::Secret;
-use strongroom_vault_client::{Vault, VaultConfig, VaultError};
+use strongroom_vault::{Vault, VaultConfig, VaultError};
 
 use super::{vault::TestVault, write_private};
 

@@ -14,7 +14,7 @@ use std::{
 
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use serde_json::{Value, json};
-use strongroom_vault_client::{Vault, VaultConfig};
+use strongroom_vault::{Vault, VaultConfig};
 
 use super::write_private;
 

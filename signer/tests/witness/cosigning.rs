@@ -6,7 +6,7 @@ use strongroom_domain::{
     Rule,
     protocol::{Order, Reply},
 };
-use strongroom_ledger::{KeyAlgorithm, KeyName, Note, VerifierKey};
+use strongroom_eventlog::{KeyAlgorithm, KeyName, Note, VerifierKey};
 use strongroom_signer::{
     consumption::{Consumptions, Cosigned, Record},
     journal::Journal,

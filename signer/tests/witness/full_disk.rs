@@ -12,7 +12,7 @@ use rustls::{ClientConnection, StreamOwned};
 use strongroom_domain::{charter::TlsPublicKey, protocol::Order};
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_signer::{identity::ENROLMENT_FILE, transport::PinnedServers};
-use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting, encode};
+use strongroom_transport::{TLS_NAME, TlsKey, connecting, encode};
 
 use crate::world::*;
 

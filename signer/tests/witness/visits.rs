@@ -25,7 +25,7 @@ use strongroom_signer::{
         screen::Screen,
     },
 };
-use strongroom_signer_connection::MAX_BODY;
+use strongroom_transport::MAX_BODY;
 use uuid::Uuid;
 
 use crate::{

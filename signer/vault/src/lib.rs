@@ -9,7 +9,7 @@
 //! ```no_run
 //! use std::time::Duration;
 //! use strongroom_secrets::Secret;
-//! use strongroom_vault_client::{Vault, VaultConfig};
+//! use strongroom_vault::{Vault, VaultConfig};
 //!
 //! let vault = Vault::new(VaultConfig {
 //!     address: "https://vault.example:8200".parse()?,

@@ -19,7 +19,7 @@ use strongroom_domain::{
     transfer::{Abstention, AttemptSigned},
     wallet::OutPoint,
 };
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use uuid::Uuid;
 
 use crate::{

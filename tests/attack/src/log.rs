@@ -4,7 +4,7 @@ use std::sync::Arc;
 use strongroom_domain::{
     Command, Event, Head, Recorded, Refusal, State, Stream, Timestamp, protocol::LogEntry,
 };
-use strongroom_ledger::{Digest, EntryRef, Frontier, Payload, leaf_hash, node_hash};
+use strongroom_eventlog::{Digest, EntryRef, Frontier, Payload, leaf_hash, node_hash};
 
 /// A log, by its last entry.
 pub(crate) type LogEnd = Arc<LinkedEntry>;

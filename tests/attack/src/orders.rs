@@ -14,7 +14,7 @@ use strongroom_domain::{
     statement,
     transfer::{Abstention, AttemptSigned, Attempts},
 };
-use strongroom_ledger::NoteSignature;
+use strongroom_eventlog::NoteSignature;
 
 use crate::{
     heist::{Heist, StolenPart},

@@ -23,7 +23,7 @@ use strongroom_domain::{
     statement,
     wallet::{AddressDerived, Tier},
 };
-use strongroom_ledger::{KeyName, LogKeys};
+use strongroom_eventlog::{KeyName, LogKeys};
 use uuid::Uuid;
 
 use crate::{

@@ -7,16 +7,16 @@ use std::process::{Child, Command, Stdio};
 
 use serde_json::{Value, json};
 use strongroom_domain::Network;
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use strongroom_sandbox::deployment::{Deployment, Networks, Programs, ServerProcess};
 use strongroom_sandbox::journey::{Payment, amounts};
 use strongroom_store::{
     Append, AppendLog as _, Idempotency, LogLocation, Options, Position, RawOutcome, RawRow,
     ReadLog as _, SqliteAudit, SqliteLog,
 };
-use strongroom_test_log::BlockingAudit as _;
-use strongroom_test_log::postgres::Cluster;
-use strongroom_test_log::{append_payloads, long_payload};
+use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_store_testkit::postgres::Cluster;
+use strongroom_store_testkit::{append_payloads, long_payload};
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 

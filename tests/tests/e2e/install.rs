@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use strongroom_sandbox::deployment::{Client, FreshMachine};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::regtest::{BitcoinRegtest as _, Core};
-use strongroom_test_log::postgres::Cluster;
+use strongroom_store_testkit::postgres::Cluster;
 
 const GUIDE: &str = include_str!("../../../docs/operate/deploy.md");
 const SIGNERS: [&str; 4] = ["zurich-1", "zurich-2", "geneva-1", "geneva-2"];

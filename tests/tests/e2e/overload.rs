@@ -12,7 +12,7 @@ use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{TIMEOUT, text};
 use strongroom_sandbox::logged::events;
 use strongroom_store::{Position, SqliteAudit};
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 /// The server's limit of simultaneous requests.
 const IN_FLIGHT: usize = 16;

@@ -4,7 +4,7 @@
 use strongroom_domain::{Network, Timestamp};
 use strongroom_sandbox::deployment::{Deployment, Networks, Regulator};
 use strongroom_sandbox::journey::amounts;
-use strongroom_test_log::postgres::Cluster;
+use strongroom_store_testkit::postgres::Cluster;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
 const POSITIONS: &str = "SELECT account, amount, entry FROM positions ORDER BY account";

@@ -9,7 +9,7 @@ use strongroom_domain::{
     protocol::{Order, Reply, SignedHead},
     statement,
 };
-use strongroom_ledger::{Checkpoint, Note, WitnessPolicy};
+use strongroom_eventlog::{Checkpoint, Note, WitnessPolicy};
 use strongroom_sandbox::{
     deployment::{Deployment, Networks},
     journey::{Payment, amounts, text},
@@ -17,9 +17,9 @@ use strongroom_sandbox::{
 use strongroom_secrets::{Existing, read_secret, write_durably};
 use strongroom_server::data_directory::{DataDirectory, OpenLogKeys};
 use strongroom_signer::{consumption::Record, journal::Journal};
-use strongroom_signer_connection::TlsKey;
 use strongroom_store::{Head, SqliteAudit};
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
+use strongroom_transport::TlsKey;
 
 use super::hostile::link::Link;
 

@@ -7,7 +7,7 @@
 use serde_json::json;
 use strongroom_chains::{Estimate, SignedTx, solana::receipt};
 use strongroom_domain::{Asset, Bytes, Network, key::Protocol, wallet::SingleUse};
-use strongroom_node_clients::{ChainNode as _, RejectionReason, Submission};
+use strongroom_rpc::{ChainNode as _, RejectionReason, Submission};
 use strongroom_sandbox::deployment::{Deployment, Networks};
 use strongroom_sandbox::journey::{Payment, amounts, text};
 use strongroom_sandbox::regtest::SPL;

@@ -19,7 +19,7 @@ use strongroom_commands::worker::{Wakeup, Worker};
 use strongroom_domain::charter::{Enrolment, TlsPublicKey};
 use strongroom_domain::key::{Proof, Protocol};
 use strongroom_domain::{Bytes, KeyId, SignerId};
-use strongroom_ledger::{LogKeys, LogVerifier, Position, TreeHead};
+use strongroom_eventlog::{LogKeys, LogVerifier, Position, TreeHead};
 use strongroom_store::ReadLog as _;
 
 /// Signs checkpoints with the log's keys, and keeps the newest. Witnesses have cosigned what it keeps.

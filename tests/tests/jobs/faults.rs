@@ -7,13 +7,13 @@ use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 use strongroom_domain::Recorded;
-use strongroom_ledger::{Digest, Head, Position, Tile};
+use strongroom_eventlog::{Digest, Head, Position, Tile};
 use strongroom_sandbox::logged;
 use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, ReadError, ReadLog, Record, StoredOutcome,
     Subscription,
 };
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 use tokio::sync::watch;
 
 /// What goes wrong with a call. `Before` and `After` refer to the call's effect.

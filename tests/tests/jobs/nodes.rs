@@ -10,7 +10,7 @@ use strongroom_chains::ethereum;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::wallet::OutPoint;
 use strongroom_domain::{Address, Network};
-use strongroom_node_clients::{Credentials, Endpoint, connect};
+use strongroom_rpc::{Credentials, Endpoint, connect};
 
 pub(crate) const ETHEREUM: Network = Network::ETHEREUM_DEV;
 pub(crate) const LITECOIN: Network = Network::LITECOIN_REGTEST;

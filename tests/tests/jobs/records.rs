@@ -31,7 +31,7 @@ use strongroom_domain::key::Protocol;
 use strongroom_domain::price::{Quote, Quoted};
 use strongroom_domain::reconciliation::Gap;
 use strongroom_domain::{Amount, Bytes, Network, PersonId, Recorded, State, statement};
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_store::{BoxFuture, LogLocation, Options, ReadLog as _};

@@ -19,7 +19,7 @@ use strongroom_signer::identity::Identity;
 use strongroom_signer::journal::Journal;
 use strongroom_signer::log_copy::LogCopy;
 use strongroom_signer::order::{Signer, SignerParts};
-use strongroom_signer_connection::{Frame, Inbox, encode};
+use strongroom_transport::{Frame, Inbox, encode};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};

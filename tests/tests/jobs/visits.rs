@@ -18,7 +18,7 @@ use strongroom_domain::signer::Visited;
 use strongroom_domain::transfer::ReturnPurpose;
 use strongroom_domain::wallet::Tier;
 use strongroom_domain::{Command, SignerId, TransferId};
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_sandbox::custodian::console;
 use strongroom_signer::order::{Signer, Visitors};
 use strongroom_signer::visit::{medium, screen::Screen};

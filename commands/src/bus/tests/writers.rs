@@ -4,7 +4,7 @@
 use super::*;
 use futures::future::join_all;
 use strongroom_domain::{Actor, Command};
-use strongroom_ledger::{EntryRef, Payload, export::Pair};
+use strongroom_eventlog::{EntryRef, Payload, export::Pair};
 use uuid::Uuid;
 
 #[tokio::test(flavor = "multi_thread")]

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use serde_json::{Value, json};
 use strongroom_store::{Position, Record, SqliteAudit};
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 use crate::house::{House, say, write_private};
 

@@ -2,7 +2,7 @@
 
 use crate::house::House;
 use sha2::{Digest as _, Sha256};
-use strongroom_ledger::Payload;
+use strongroom_eventlog::Payload;
 
 #[tokio::test]
 async fn served_entries_can_be_checked_byte_by_byte() {

@@ -19,7 +19,7 @@ use strongroom_domain::{
     proposal::Subject,
     statement,
 };
-use strongroom_verified_log::AskError;
+use strongroom_follower::AskError;
 use uuid::Uuid;
 
 use crate::{

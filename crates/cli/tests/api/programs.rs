@@ -19,7 +19,7 @@ use strongroom_commands::Request;
 use strongroom_domain::{
     AccountId, Actor, ClientId, Command, Date, Network, Timestamp, proposal::Subject,
 };
-use strongroom_ledger::{Entry, Payload, leaf_hash};
+use strongroom_eventlog::{Entry, Payload, leaf_hash};
 use uuid::Uuid;
 
 use crate::house::{House, Running, approve, payment, person};

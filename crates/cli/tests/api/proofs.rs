@@ -5,7 +5,7 @@ use std::fs;
 
 use strongroom_api::config::Config;
 use strongroom_commands::checkpoints::KeptError;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     KeyName, LogVerifier, Note, Payload, Receipt, Tiles, WitnessPolicy, leaf_hash,
     tree::{Tile, root, root_tiles},
 };
@@ -149,7 +149,7 @@ async fn anybody_can_rebuild_the_tree_from_its_tiles() {
         let told = server.raw(&format!("/tile/{tile}"), None).await;
         assert_eq!((told.status, told.kind.as_str()), (200, "application/octet-stream"));
         assert_eq!(told.cache, "public, max-age=31536000, immutable");
-        let hash = |bytes: &[u8]| strongroom_ledger::Digest(bytes.try_into().unwrap());
+        let hash = |bytes: &[u8]| strongroom_eventlog::Digest(bytes.try_into().unwrap());
         tiles.push((tile, told.bytes.chunks(32).map(hash).collect::<Vec<_>>()));
     }
     let leaves = tiles.iter().find(|(tile, _)| tile.level == 0).unwrap().clone();

@@ -7,7 +7,7 @@ use strongroom_domain::{
     AccountId, Actor, Amount, ClientId, Command, Date, Network,
     proposal::{Booking, Subject},
 };
-use strongroom_ledger::Receipt;
+use strongroom_eventlog::Receipt;
 use uuid::Uuid;
 
 use crate::{

@@ -15,7 +15,7 @@ use strongroom_domain::{
     signer::{self, Visited},
     statement,
 };
-use strongroom_signer_connection::codes::{Codes, Content};
+use strongroom_transport::codes::{Codes, Content};
 use uuid::Uuid;
 
 const SIGNER: &str = "00000000-0000-7000-8000-0000000000a3";

@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::Checkpoint;
+use strongroom_eventlog::Checkpoint;
 
 fuzz_target!(|text: &str| {
     if let Ok(read) = text.parse::<Checkpoint>() {

@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::EntryRef;
+use strongroom_eventlog::EntryRef;
 
 fuzz_target!(|bytes: &[u8]| {
     if let Ok(entry) = EntryRef::parse(bytes) {

@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::Note;
+use strongroom_eventlog::Note;
 
 fuzz_target!(|text: &str| {
     if let Ok(read) = text.parse::<Note>() {

@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::{Note, WitnessPolicy};
+use strongroom_eventlog::{Note, WitnessPolicy};
 
 fuzz_target!(|text: &str| {
     if let Ok(policy) = text.parse::<WitnessPolicy>() {

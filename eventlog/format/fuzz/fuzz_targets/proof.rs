@@ -4,10 +4,10 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::tree::{
+use strongroom_eventlog::tree::{
     consistency_tiles, inclusion_tiles, root_tiles, verify_consistency, verify_inclusion,
 };
-use strongroom_ledger::{Digest, Tile, TreeHead, leaf_hash};
+use strongroom_eventlog::{Digest, Tile, TreeHead, leaf_hash};
 
 fuzz_target!(|input: (u64, u64, Vec<[u8; 32]>, String)| {
     let (a, b, hashes, path) = input;

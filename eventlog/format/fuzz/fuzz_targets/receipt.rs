@@ -4,7 +4,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::{Receipt, WitnessPolicy};
+use strongroom_eventlog::{Receipt, WitnessPolicy};
 
 const POLICY: &str = include_str!("../../tests/golden/policy.txt");
 

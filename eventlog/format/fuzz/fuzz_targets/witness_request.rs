@@ -3,7 +3,7 @@
 #![no_main]
 
 use libfuzzer_sys::fuzz_target;
-use strongroom_ledger::AddCheckpoint;
+use strongroom_eventlog::AddCheckpoint;
 
 fuzz_target!(|text: &str| {
     if let Ok(read) = text.parse::<AddCheckpoint>() {

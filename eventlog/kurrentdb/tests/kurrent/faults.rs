@@ -1,9 +1,9 @@
 //! Tests of calls that fail. An append without an answer may have been written, so it's repeated until the server
 //! answers. If it never does, the log stops. An append without entries only stores the answer to a refused request.
 
+use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::{Append, AppendError, AppendLog, OpenError, Options, ReadError, ReadLog};
-use strongroom_store_kurrentdb::KurrentLog;
-use strongroom_test_log::{append_after, append_payloads, long_payload, verify};
+use strongroom_store_testkit::{append_after, append_payloads, long_payload, verify};
 
 use crate::stand_in::{Fault, ProtocolStandIn};
 use crate::{keyed, open};

@@ -7,9 +7,9 @@ use std::sync::Arc;
 
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::PrivatePkcs8KeyDer;
+use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::{AppendLog, OpenError, Options, ReadLog as _};
-use strongroom_store_kurrentdb::KurrentLog;
-use strongroom_test_log::{append_after, verify};
+use strongroom_store_testkit::{append_after, verify};
 use tokio::io::copy_bidirectional;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;

@@ -17,10 +17,10 @@ use std::path::PathBuf;
 
 use kurrentdb::{Client, StreamPosition, SubscribeToStreamOptions};
 use stand_in::ProtocolStandIn;
+use strongroom_kurrentdb::{KurrentAudit, KurrentLog};
 use strongroom_store::ledger::Digest;
 use strongroom_store::{Append, AppendLog, Idempotency, Options, RawLog, ReadLog};
-use strongroom_store_kurrentdb::{KurrentAudit, KurrentLog};
-use strongroom_test_log::{append_after, durable_suite, suite, verify};
+use strongroom_store_testkit::{append_after, durable_suite, suite, verify};
 use uuid::Uuid;
 
 /// Names a real server, such as `kurrentdb://localhost:2113?tls=false`.

@@ -1,11 +1,11 @@
 //! What an administrator of the server could do to a log. Every change must be noticed.
 
+use strongroom_kurrentdb::KurrentLog;
 use strongroom_store::ledger::ChainError;
 use strongroom_store::{
     Append, AppendError, AppendLog, OpenError, Options, Position, ReadError, ReadLog,
 };
-use strongroom_store_kurrentdb::KurrentLog;
-use strongroom_test_log::append_after;
+use strongroom_store_testkit::append_after;
 
 use crate::stand_in::ProtocolStandIn;
 use crate::wire::Recorded;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use strongroom_store::{AppendLog, ENTRIES_LIMIT};
-use strongroom_test_log::{Shared, append_payloads, long_payload};
+use strongroom_store_testkit::{Shared, append_payloads, long_payload};
 
 /// How long the appends of a round took.
 #[derive(Default)]

@@ -1,7 +1,7 @@
 //! A PostgreSQL log that is opened only for reading, possibly while a server writes to it.
 
 use sqlx::postgres::PgConnection;
-use strongroom_ledger::{Head, Position};
+use strongroom_eventlog::{Head, Position};
 
 use super::query;
 use super::session::Target;

@@ -14,7 +14,7 @@ mod writer;
 
 use std::sync::Arc;
 
-use strongroom_ledger::{Digest, Head, Position, Tile};
+use strongroom_eventlog::{Digest, Head, Position, Tile};
 
 use tokio::sync::{oneshot, watch};
 

@@ -65,7 +65,7 @@ fn nesting_depth(json: &[u8]) -> usize {
 mod tests {
     use super::*;
     use crate::conformance::append_payloads;
-    use strongroom_ledger::Head;
+    use strongroom_eventlog::Head;
 
     fn checked(payload: &[u8]) -> Result<(), AppendError> {
         check(&Checked::new(append_payloads(Head::EMPTY, [payload.to_vec()])).unwrap())

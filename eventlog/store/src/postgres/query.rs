@@ -2,7 +2,7 @@
 
 use sqlx::postgres::{PgConnection, PgRow};
 use sqlx::{FromRow as _, Row};
-use strongroom_ledger::{Head, Position, TreeHead};
+use strongroom_eventlog::{Head, Position, TreeHead};
 
 use super::tree;
 use crate::append::StoredOutcome;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use sqlx::postgres::{PgConnectOptions, PgConnection};
 use sqlx::{ConnectOptions, Connection, Row};
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 
 use crate::location::{LogLocation, url_of_each_host};
 use crate::open::{OpenError, Options};

@@ -4,7 +4,7 @@
 //! are computed from their entries.
 
 use sqlx::postgres::PgConnection;
-use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
+use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use rusqlite::Connection;
-use strongroom_ledger::{Head, Position};
+use strongroom_eventlog::{Head, Position};
 
 use crate::log::{BoxFuture, RawLog, RawOutcome, RawRow};
 use crate::open::OpenError;

@@ -3,7 +3,7 @@
 //! tries again, because the disk's contents are unknown until the log is reopened and verified.
 
 use rusqlite::{Connection, params};
-use strongroom_ledger::Head;
+use strongroom_eventlog::Head;
 
 use super::{WriteLock, query, tree};
 use crate::append::Idempotency;

@@ -11,7 +11,7 @@ use committer::Committer;
 use newest::NewestEntries;
 use read_only::ReadOnlyError;
 use rusqlite::Connection;
-use strongroom_ledger::{Digest, Head, Position, Tile};
+use strongroom_eventlog::{Digest, Head, Position, Tile};
 use tokio::sync::watch;
 
 use crate::append::{Append, AppendError, Appended, StoredOutcome};

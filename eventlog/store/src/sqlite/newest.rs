@@ -3,7 +3,7 @@
 
 use std::sync::{Mutex, PoisonError};
 
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 
 use crate::read::{Continuity, PAGE_BYTES, PAGE_LIMIT, ReadError, Record};
 
@@ -81,7 +81,7 @@ mod tests {
     use crate::conformance::MemoryLog;
     use crate::conformance::append_after;
     use crate::log::{AppendLog as _, ReadLog as _};
-    use strongroom_ledger::{ChainError, Digest};
+    use strongroom_eventlog::{ChainError, Digest};
 
     async fn four_entries() -> Vec<Record> {
         let log = MemoryLog::default();

@@ -1,7 +1,7 @@
 //! Reads a log's tables.
 
 use rusqlite::{Connection, OptionalExtension, params};
-use strongroom_ledger::{Head, Position, TreeHead};
+use strongroom_eventlog::{Head, Position, TreeHead};
 
 use super::tree;
 use crate::append::StoredOutcome;

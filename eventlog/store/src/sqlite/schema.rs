@@ -7,7 +7,7 @@ use std::io::ErrorKind;
 use std::os::unix::fs::FileExt;
 use std::path::Path;
 use std::time::Duration;
-use strongroom_ledger::TreeHead;
+use strongroom_eventlog::TreeHead;
 
 use super::read_only::open_read_only;
 use crate::open::OpenError;

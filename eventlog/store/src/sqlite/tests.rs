@@ -1,8 +1,8 @@
 //! Tests of what only SQLite can get wrong: files, locks, and damage on the disk.
 
 use rusqlite::{Connection, StatementStatus};
-use strongroom_ledger::export::Reader;
-use strongroom_ledger::{Chain, ChainError, Position};
+use strongroom_eventlog::export::Reader;
+use strongroom_eventlog::{Chain, ChainError, Position};
 use tempfile::TempDir;
 
 use super::{SqliteLog, WriteLock, query, schema};

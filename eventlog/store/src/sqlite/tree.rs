@@ -4,7 +4,7 @@
 //! are computed from their entries.
 
 use rusqlite::{Connection, OptionalExtension, params};
-use strongroom_ledger::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
+use strongroom_eventlog::{Digest, Position, Tile, Tiles, TreeHead, leaf_hash};
 
 use crate::read::ReadError;
 use crate::sql::{check_last_rows, hash, integer, position, range_end};
@@ -86,7 +86,7 @@ mod tests {
     use std::path::PathBuf;
 
     use rusqlite::Connection;
-    use strongroom_ledger::{Position, TreeHead};
+    use strongroom_eventlog::{Position, TreeHead};
     use tempfile::TempDir;
 
     use crate::append::ENTRIES_LIMIT;

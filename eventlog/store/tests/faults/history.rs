@@ -14,8 +14,8 @@ use strongroom_store::{
     Append, AppendError, AppendLog, Appended, BoxFuture, Head, Idempotency, OpenError, Options,
     PAGE_LIMIT, Position, ReadError, ReadLog, Record, SqliteLog,
 };
-use strongroom_test_log::BlockingLog as _;
-use strongroom_test_log::{append_after, append_payloads, end_of};
+use strongroom_store_testkit::BlockingLog as _;
+use strongroom_store_testkit::{append_after, append_payloads, end_of};
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
 

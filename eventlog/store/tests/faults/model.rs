@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use strongroom_store::ledger::export::Pair;
 use strongroom_store::ledger::{Digest, EntryRef, Frontier, TreeHead};
 use strongroom_store::{Append, AppendError, Appended, Head, Position, Record, StoredOutcome};
-use strongroom_test_log::end_of;
+use strongroom_store_testkit::end_of;
 
 /// All answers, and the appends whose result is unknown.
 #[derive(Default)]

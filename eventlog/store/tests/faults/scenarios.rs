@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use strongroom_store::{AppendError, AppendLog, OpenError, Options, ReadLog, SqliteLog};
-use strongroom_test_log::BlockingLog as _;
-use strongroom_test_log::append_after;
+use strongroom_store_testkit::BlockingLog as _;
+use strongroom_store_testkit::append_after;
 use tempfile::TempDir;
 
 use crate::disk::{End, Fault};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use strongroom_store::{AppendLog, Options, PostgresAudit, RawLog, ReadLog};
-use strongroom_test_log::append_after;
-use strongroom_test_log::{audit_all, verify_all};
+use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::{audit_all, verify_all};
 
 use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};

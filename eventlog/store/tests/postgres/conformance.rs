@@ -5,8 +5,8 @@ use sqlx::Connection;
 use sqlx::postgres::PgConnection;
 use strongroom_store::ledger::PAYLOAD_LIMIT;
 use strongroom_store::{AppendError, AppendLog, LogLocation, Options, PostgresLog, ReadLog};
-use strongroom_test_log::verify_all;
-use strongroom_test_log::{
+use strongroom_store_testkit::verify_all;
+use strongroom_store_testkit::{
     append_after, append_payloads, end_of, key_values_suite, long_payload, request, suite,
 };
 
@@ -60,7 +60,7 @@ async fn a_payload_keeps_its_bytes_and_what_is_no_json_is_invalid() {
     for payload in payloads {
         log.append(append_payloads(log.head(), [payload.to_vec()])).await.unwrap();
     }
-    let records = strongroom_test_log::verify(&log).await;
+    let records = strongroom_store_testkit::verify(&log).await;
     assert!(records.iter().map(|record| record.payload.as_slice()).eq(payloads));
     let deep = [b"[".repeat(200_000), b"]".repeat(200_000)].concat();
     for payload in [b"[x]".as_slice(), b"[\"\xff\"]", &deep] {

@@ -8,8 +8,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use strongroom_store::{AppendError, AppendLog, ReadLog};
-use strongroom_test_log::request;
-use strongroom_test_log::verify_all;
+use strongroom_store_testkit::request;
+use strongroom_store_testkit::verify_all;
 
 use crate::cluster::Cluster;
 use crate::database;

@@ -10,8 +10,8 @@ use std::sync::{Arc, Mutex};
 use strongroom_store::{
     AppendLog, OpenError, Options, PostgresAudit, PostgresLog, RawLog, ReadLog,
 };
-use strongroom_test_log::append_after;
-use strongroom_test_log::verify_all;
+use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::verify_all;
 
 use crate::cluster::Cluster;
 use crate::{database, open, shared};

@@ -6,8 +6,8 @@
 //! older term is refused.
 
 use strongroom_store::{AppendLog, Options, PostgresAudit, ReadLog};
-use strongroom_test_log::append_after;
-use strongroom_test_log::{audit_all, verify_all};
+use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::{audit_all, verify_all};
 
 use crate::{database, open, shared};
 

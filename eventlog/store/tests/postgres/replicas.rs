@@ -2,12 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-use strongroom_ledger::Digest;
+use strongroom_eventlog::Digest;
 use strongroom_store::{
     Append, AppendError, AppendLog, Change, Idempotency, LogLocation, OpenError, Options, Position,
     PostgresLog, ReadLog,
 };
-use strongroom_test_log::append_after;
+use strongroom_store_testkit::append_after;
 
 use crate::cluster::Cluster;
 use crate::{database, open};

@@ -1,7 +1,7 @@
 //! Kills the PostgreSQL server while a log is written. Acknowledged appends must survive.
 
 use strongroom_store::ReadLog;
-use strongroom_test_log::verify_all;
+use strongroom_store_testkit::verify_all;
 
 use crate::cluster::Cluster;
 use crate::open;

@@ -3,8 +3,8 @@
 //! batches of older ones.
 
 use strongroom_store::{AppendError, AppendLog, Head, OpenError, Options, PostgresLog, ReadLog};
-use strongroom_test_log::append_after;
-use strongroom_test_log::verify_all;
+use strongroom_store_testkit::append_after;
+use strongroom_store_testkit::verify_all;
 
 use crate::writer::{Acknowledged, Writer, check};
 use crate::{database, open, shared};
@@ -90,7 +90,7 @@ async fn a_lost_session_stops_the_log_for_good() {
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");
     assert!(log.stop_reason().is_some());
     // Durable entries can still be read.
-    assert_eq!(strongroom_test_log::verify(&log).await.len(), 1);
+    assert_eq!(strongroom_store_testkit::verify(&log).await.len(), 1);
     let again = open(&url).await;
     let refused = log.append(append_after(log.head(), &["a"])).await;
     assert!(matches!(refused, Err(AppendError::Stopped { .. })), "{refused:?}");

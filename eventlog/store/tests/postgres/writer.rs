@@ -11,7 +11,7 @@ use sqlx::{Connection as _, PgConnection};
 use strongroom_store::{
     AppendError, OpenError, Options, Position, PostgresAudit, PostgresLog, RawLog,
 };
-use strongroom_test_log::{Shared, TreeTables, answered, audit_all, request, requested};
+use strongroom_store_testkit::{Shared, TreeTables, answered, audit_all, request, requested};
 
 use crate::cluster::signal;
 

@@ -4,7 +4,7 @@
 
 use super::*;
 use crate::{HiddenError, point};
-use strongroom_ledger::reserves::{ClientHeader, TreeHashes};
+use strongroom_eventlog::reserves::{ClientHeader, TreeHashes};
 
 const GOLDEN: &str = include_str!("../../tests/golden/commitments.json");
 

@@ -15,7 +15,7 @@ use narrator::Narrator;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use strongroom_domain::{Digest, Event, Head, RecordedEvent, State, Stream, Timestamp};
-use strongroom_ledger::TreeHead;
+use strongroom_eventlog::TreeHead;
 use strongroom_replay::{Fault, Finding};
 use transfer::TransferStory;
 

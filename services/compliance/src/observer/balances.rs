@@ -16,8 +16,8 @@ use strongroom_domain::{
     reserves::Reserve,
     transfer::{Confirmed, Transfer},
 };
-use strongroom_job_worker::{Log as _, Next, StepError, Wait, after};
-use strongroom_node_clients::{ScanResult, TransactionStatus, WalletScan};
+use strongroom_rpc::{ScanResult, TransactionStatus, WalletScan};
+use strongroom_worker::{Log as _, Next, StepError, Wait, after};
 
 /// The most blocks after a difference that are read before the observer agrees about it.
 const MAX_BLOCKS_SINCE_DIFFERENCE: u64 = 10_000;

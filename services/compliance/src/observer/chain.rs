@@ -4,8 +4,8 @@
 use crate::Custody;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
-use strongroom_job_worker::StepError;
-use strongroom_node_clients::{AddressIndex, ChainNode};
+use strongroom_rpc::{AddressIndex, ChainNode};
+use strongroom_worker::StepError;
 use tokio::{sync::Mutex, time::Instant};
 
 /// A block is read again after so many poll intervals. It may have been replaced, or the node may have answered too early.
@@ -49,7 +49,7 @@ impl Chain {
         let asked_at = Instant::now();
         // No network is ever set aside, because a person may repair the node at any time.
         let unavailable =
-            |error: strongroom_node_clients::NodeError| StepError::Unavailable(error.to_string());
+            |error: strongroom_rpc::NodeError| StepError::Unavailable(error.to_string());
         let height = self.node.tip().await.map_err(unavailable)?.height;
         *tip = Some((asked_at, height));
         Ok(height)

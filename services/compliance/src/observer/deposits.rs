@@ -8,7 +8,7 @@ use strongroom_domain::{
     fact_content, is_from_unrecorded_payment,
     observation::ChainFact,
 };
-use strongroom_job_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, Wait};
 
 /// The most blocks that one step reads.
 const MAX_BLOCKS_PER_STEP: usize = 50;

@@ -32,8 +32,8 @@ use strongroom_domain::{
     fact_content,
     observation::{ChainFact, MAX_FACTS},
 };
-use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, Worker, after};
-use strongroom_node_clients::ChainNode;
+use strongroom_rpc::ChainNode;
+use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, Worker, after};
 use tokio::sync::mpsc;
 
 /// The observer signs at most once in so many poll intervals, so that one entry of the log covers many deposits.

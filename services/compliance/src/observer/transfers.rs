@@ -10,8 +10,8 @@ use strongroom_domain::{
     transfer::{Confirmed, ReturnPurpose, Transfer},
     wallet::SingleUse,
 };
-use strongroom_job_worker::{Next, StepError, Wait};
-use strongroom_node_clients::{Inclusion, TransactionStatus};
+use strongroom_rpc::{Inclusion, TransactionStatus};
+use strongroom_worker::{Next, StepError, Wait};
 
 /// A transfer under way is looked up once in so many poll intervals.
 const POLLS_PER_LOOK: u32 = 5;

@@ -8,8 +8,8 @@ use axum::{
 };
 use serde::Deserialize;
 use strongroom_api::{failure::Failure, rest::Problem, sign_in::Peer};
+use strongroom_console::frame::Page;
 use strongroom_domain::{SubjectId, TransferId};
-use strongroom_pages::frame::Page;
 
 use super::Site;
 use crate::travel::Question;

@@ -9,12 +9,12 @@ use std::{
 
 use serde_json::Value;
 use strongroom_chains::equivalent_addresses;
-use strongroom_domain::{Address, Amount, Digest, State, Tokens, policy::Label};
-use strongroom_pages::{
+use strongroom_console::{
     escape::Markup,
     format::{asset_name, full_amount, full_time},
 };
-use strongroom_sanctions_lists::{Entry, File};
+use strongroom_domain::{Address, Amount, Digest, State, Tokens, policy::Label};
+use strongroom_sanctions::{Entry, File};
 use tokio::time::timeout;
 
 use super::{Site, reviews::WaitingPayment};

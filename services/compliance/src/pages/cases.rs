@@ -6,12 +6,12 @@ use axum::{Json, extract::Path};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
-use strongroom_domain::{ClientId, clearance::About};
-use strongroom_pages::{
+use strongroom_console::{
     escape::Markup,
     format::{full_time, person},
     frame::Page,
 };
+use strongroom_domain::{ClientId, clearance::About};
 use uuid::Uuid;
 
 use super::{Officer, not_recorded, reviews::open_payment};

@@ -8,10 +8,10 @@ use axum::{
 };
 use serde::Deserialize;
 use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_console::frame::Page;
 use strongroom_domain::{
     ClientId, Digest, PersonId, SubjectId, Timestamp, clients::ClientStatus, subjects::Purpose,
 };
-use strongroom_pages::frame::Page;
 use uuid::Uuid;
 
 use super::{Officer, Site};

@@ -16,6 +16,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
 use strongroom_chains::parse_address;
+use strongroom_console::{
+    escape::Markup,
+    format::{copyable_address, full_amount, network_name, person, short_id, time, value},
+};
 use strongroom_domain::{
     Bytes, Digest, PersonId, ProposalId, State, Timestamp,
     approval_key::Evidence,
@@ -26,10 +30,6 @@ use strongroom_domain::{
     proposal_context,
     statement::{self, Answer},
     subjects::Purpose,
-};
-use strongroom_pages::{
-    escape::Markup,
-    format::{copyable_address, full_amount, network_name, person, short_id, time, value},
 };
 use uuid::Uuid;
 

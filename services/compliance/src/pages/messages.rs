@@ -5,8 +5,8 @@ use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_console::frame::Page;
 use strongroom_domain::SubjectId;
-use strongroom_pages::frame::Page;
 
 use super::Officer;
 use crate::{Desk, travel::Question};

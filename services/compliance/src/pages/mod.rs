@@ -27,13 +27,13 @@ use strongroom_api::{
     rest::{Entrance, Problem, limits::time, signing_in, system::protect},
     sign_in::Peer,
 };
-use strongroom_domain::{PersonId, Refusal, Rule, Timestamp, charter::Role};
-use strongroom_job_worker::StepError;
-use strongroom_pages::{
+use strongroom_console::{
     assets,
     frame::{Page, finish_response},
     sign_in::{Enrol, SignIn},
 };
+use strongroom_domain::{PersonId, Refusal, Rule, Timestamp, charter::Role};
+use strongroom_worker::StepError;
 
 use background::ListEntries;
 

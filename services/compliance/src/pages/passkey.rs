@@ -6,10 +6,10 @@ use axum::Json;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_console::frame::Page;
 use strongroom_domain::{
     PersonId, approval_key::ApprovalKey, charter::PeopleChange, proposal::Subject,
 };
-use strongroom_pages::frame::Page;
 
 use super::Officer;
 

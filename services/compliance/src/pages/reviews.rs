@@ -11,16 +11,16 @@ use axum::{
 use serde::Deserialize;
 use serde_json::Value;
 use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_console::{
+    escape::Markup,
+    format::{copyable_id, full_time, list_amount, name, words},
+    frame::Page,
+};
 use strongroom_domain::{
     ClientId, DepositId, Digest, State, SubjectId, Timestamp, TransferId,
     clearance::{About, Check},
     labels::Labelled,
     subjects::Purpose,
-};
-use strongroom_pages::{
-    escape::Markup,
-    format::{copyable_id, full_time, list_amount, name, words},
-    frame::Page,
 };
 use uuid::Uuid;
 

@@ -26,8 +26,8 @@ use std::{
 };
 use strongroom_api::failure::Failure;
 use strongroom_domain::{ClientId, Date, Digest, SubjectId, Timestamp, subjects::Purpose};
-use strongroom_job_worker::StepError;
 use strongroom_secrets::{DisposableKeys, DurableFileError, Secret};
+use strongroom_worker::StepError;
 use uuid::Uuid;
 
 /// The topic of all records that weren't filed under another one.

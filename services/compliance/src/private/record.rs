@@ -5,7 +5,7 @@ use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use strongroom_domain::{Digest, PersonId, SubjectId, Timestamp, subjects::Purpose};
-use strongroom_ledger::record_commitment;
+use strongroom_eventlog::record_commitment;
 use strongroom_secrets::Secret;
 
 /// So many random bytes begin a record, so that nobody can test a guess against the commitment.

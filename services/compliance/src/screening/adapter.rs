@@ -5,8 +5,8 @@ use super::{Finding, Question, ScreeningQuery, ScreeningService};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 use strongroom_client::read_body;
-use strongroom_job_worker::StepError::{self, Unavailable};
 use strongroom_secrets::SecretText;
+use strongroom_worker::StepError::{self, Unavailable};
 
 /// A service whose answer is longer counts as unavailable.
 const MAX_ANSWER_BYTES: usize = 1024 * 1024;

@@ -27,7 +27,7 @@ use strongroom_domain::{
     policy::{Label, ScreeningOutcome},
     subjects::Purpose,
 };
-use strongroom_job_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
+use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup};
 
 /// A service that knows something about addresses, deposits or people. Each is one file.
 pub trait ScreeningService: Send + Sync {

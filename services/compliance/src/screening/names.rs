@@ -3,7 +3,7 @@
 use super::{Finding, Question, ScreeningQuery, ScreeningService};
 use crate::NameIndex;
 use futures::future::BoxFuture;
-use strongroom_job_worker::StepError::{self, Unavailable};
+use strongroom_worker::StepError::{self, Unavailable};
 
 /// Compares the client's own names. If none is stored here, this service isn't asked, and people decide.
 pub struct ListedNames(pub NameIndex);

@@ -7,7 +7,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_domain::{Address, Network};
-use strongroom_job_worker::StepError::{self, Unavailable};
+use strongroom_worker::StepError::{self, Unavailable};
 
 /// The first four bytes of the Keccak-256 of `isSanctioned(address)`.
 const SELECTOR: &str = "df592f7d";

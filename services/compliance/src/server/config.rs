@@ -29,7 +29,7 @@ use crate::{
     screening::OracleConfig,
     travel::{Institution, Post, TravelRuleService},
 };
-use strongroom_verified_log::VerifiedLog;
+use strongroom_follower::VerifiedLog;
 
 /// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
 #[derive(Deserialize)]

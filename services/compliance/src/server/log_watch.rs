@@ -14,9 +14,9 @@ use strongroom_api::{
 };
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
-use strongroom_job_worker::Worker;
-use strongroom_node_clients::ChainNode;
+use strongroom_rpc::ChainNode;
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
+use strongroom_worker::Worker;
 use tokio::{
     runtime::Runtime,
     time::{sleep, timeout},

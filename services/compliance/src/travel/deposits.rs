@@ -17,7 +17,7 @@ use strongroom_domain::{
     deposit::Deposit,
     subjects::Purpose,
 };
-use strongroom_job_worker::{Next, StepError};
+use strongroom_worker::{Next, StepError};
 
 /// How long a client has for a test payment, in seconds.
 const TEST_PAYMENT_S: u64 = 3_600;

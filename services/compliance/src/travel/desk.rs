@@ -22,7 +22,7 @@ use strongroom_domain::{
     policy::Label,
     statement,
 };
-use strongroom_verified_log::VerifiedLog;
+use strongroom_follower::VerifiedLog;
 use uuid::Uuid;
 
 /// For how long a client can sign a text, in seconds.

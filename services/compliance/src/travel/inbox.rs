@@ -14,8 +14,8 @@ use strongroom_domain::{
     Address, ClientId, Digest, Network, SubjectId, charter::Role, clearance::About,
     subjects::Purpose,
 };
-use strongroom_job_worker::{Next, StepError, Wait};
-use strongroom_sanctions_lists::Name;
+use strongroom_sanctions::Name;
+use strongroom_worker::{Next, StepError, Wait};
 
 /// The longest number of a message, and the longest text at the end of a URL.
 const MAX_ID_BYTES: usize = 100;

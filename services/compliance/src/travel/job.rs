@@ -5,7 +5,7 @@ use super::{TASKS, TravelRuleService};
 use crate::payment::changed_by;
 use std::{fmt, str::FromStr, time::Duration};
 use strongroom_domain::{Stream, SubjectId, TransferId, clearance::About};
-use strongroom_job_worker::{Job, Next, StepError, Wakeup};
+use strongroom_worker::{Job, Next, StepError, Wakeup};
 
 /// An item of the job.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]

@@ -46,7 +46,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::Transfer,
 };
-use strongroom_job_worker::{Log as _, Next, StepError, Wait};
+use strongroom_worker::{Log as _, Next, StepError, Wait};
 use tokio::sync::Mutex;
 use uuid::Uuid;
 

@@ -12,9 +12,9 @@ use serde_json::Value;
 use std::{sync::Arc, time::Duration};
 use strongroom_client::read_body;
 use strongroom_domain::Digest;
-use strongroom_job_worker::StepError;
 use strongroom_secrets::Secret;
-use strongroom_signer_connection::{connecting_with_certificate, listening_with_certificate};
+use strongroom_transport::{connecting_with_certificate, listening_with_certificate};
+use strongroom_worker::StepError;
 
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The longest answer, in bytes.

@@ -23,7 +23,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::{Closed, Transfer},
 };
-use strongroom_job_worker::{Next, StepError, Wait};
+use strongroom_worker::{Next, StepError, Wait};
 
 /// The messages from the institution with this TLS key about a transfer or an inquiry, each with its record's
 /// commitment.

@@ -194,7 +194,7 @@ fn a_subject_gets_all_data_except_cases() {
     }
     // The auditor can compute the commitment.
     let bytes = fs::read(folder.join(record.to_string())).unwrap();
-    assert_eq!(strongroom_ledger::record_commitment(&bytes), record);
+    assert_eq!(strongroom_eventlog::record_commitment(&bytes), record);
     let records = store.records(subject(1), Purpose::Identity).unwrap();
     let disclosure =
         records.iter().find(|(_, record)| record.head.kind == Kind::Disclosure).unwrap();

@@ -13,11 +13,11 @@ use std::{
     sync::OnceLock,
     thread,
 };
-use strongroom_ledger::{Receipt, export::Pair, leaf_hash};
+use strongroom_eventlog::{Receipt, export::Pair, leaf_hash};
 use strongroom_projections::REPORTS;
 use strongroom_replay::Fault;
 use strongroom_store::SqliteAudit;
-use strongroom_test_log::BlockingAudit as _;
+use strongroom_store_testkit::BlockingAudit as _;
 
 /// The views of docs/audit/regulator.sql, but for the one that says how old the data is.
 const VIEWS: [&str; 8] = [

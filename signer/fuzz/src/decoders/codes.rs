@@ -1,6 +1,6 @@
 //! Joins the texts of QR codes, as an offline signer and its custodian scan them.
 
-use strongroom_signer_connection::codes::{Codes, Content, Scan};
+use strongroom_transport::codes::{Codes, Content, Scan};
 use ur::bytewords::{self, Style};
 
 /// The texts of codes, as seeds: one line for each, and the same without their checksums.

@@ -4,7 +4,7 @@
 use std::sync::LazyLock;
 
 use strongroom_domain::{Recorded, SignerId, State, decide};
-use strongroom_ledger::{Chain, EntryRef, leaf_hash};
+use strongroom_eventlog::{Chain, EntryRef, leaf_hash};
 use strongroom_signer::follower::{Follower, JournalState, Pinned, Replayed};
 
 /// The log from which the seeds of `entry` were taken.

@@ -1,7 +1,7 @@
 //! Splits a stream into frames and checks that encoding them returns the same bytes, whatever
 //! pieces the stream arrives in.
 
-use strongroom_signer_connection::{Frame, Inbox, MAX_BODY, encode};
+use strongroom_transport::{Frame, Inbox, MAX_BODY, encode};
 
 /// The first byte is the length of the pieces, minus one.
 pub(super) fn read(bytes: &[u8]) -> bool {

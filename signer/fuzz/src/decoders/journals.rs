@@ -1,7 +1,7 @@
 //! Reads the signer's journal and its copy of the log, and checks what is accepted.
 
 use std::io::BufReader;
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Chain,
     export::{Pair, Reader, Writer},
 };

@@ -18,7 +18,7 @@ use strongroom_domain::{
     protocol::{LogEntry, Order},
     statement::{self, Answer},
 };
-use strongroom_ledger::{
+use strongroom_eventlog::{
     Entry, Frontier, KeyName, LogKeys, NoteSignature, Payload, SignedCheckpoint, Tiles, TreeHead,
     WitnessKey, leaf_hash,
     tree::{consistency_tiles, prove_consistency},
@@ -288,20 +288,20 @@ impl Log {
 
 fn cosign_outside(key: &WitnessKey, signed: &SignedCheckpoint, at: Timestamp) -> NoteSignature {
     let verifier = log_verifier(signed.origin());
-    let request = strongroom_ledger::witness::AddCheckpoint {
+    let request = strongroom_eventlog::witness::AddCheckpoint {
         old: 0,
         proof: Vec::new(),
         checkpoint: signed.note().clone(),
     };
-    let accepted = strongroom_ledger::witness::accept(None, &verifier, &request).unwrap();
+    let accepted = strongroom_eventlog::witness::accept(None, &verifier, &request).unwrap();
     key.cosign(&accepted, at).unwrap()
 }
 
-fn log_verifier(origin: &str) -> strongroom_ledger::LogVerifier {
+fn log_verifier(origin: &str) -> strongroom_eventlog::LogVerifier {
     LogKeys::from_seeds(&KeyName::new(origin).unwrap(), &SEEDS.0, &SEEDS.1).unwrap().verifier()
 }
 
 fn read(entry: &LogEntry, head: Head) -> Recorded {
-    let parsed = strongroom_ledger::EntryRef::parse(entry.entry.as_bytes()).unwrap();
+    let parsed = strongroom_eventlog::EntryRef::parse(entry.entry.as_bytes()).unwrap();
     Recorded::read(&parsed, head.leaf, entry.payload.as_bytes()).unwrap()
 }

@@ -12,7 +12,7 @@ use strongroom_domain::{
     Digest, Head, Rule, SignerId, Timestamp,
     protocol::{Order, Reply},
 };
-use strongroom_ledger::NoteSignature;
+use strongroom_eventlog::NoteSignature;
 use strongroom_secrets::{Sealer, Secret, hd::Words};
 use strongroom_signer::{
     consumption::Consumptions,

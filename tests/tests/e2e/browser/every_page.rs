@@ -65,7 +65,7 @@ fn every_page_is_accessible_and_shows_labels_as_text() {
     let mut findings = Vec::new();
     for (device, window) in [("desktop", Window::DESK), ("phone", Window::PHONE)] {
         browser.resize(window);
-        for path in strongroom_pages::paths() {
+        for path in strongroom_console::paths() {
             browser.goto(&house.at(&example(path)));
             findings.extend(examine(&browser, path, device));
         }

@@ -1,6 +1,6 @@
 //! What all pages have in common: headers, layout and keyboard use. Nobody is signed in.
 
-use strongroom_pages::{assets, format::copyable_address};
+use strongroom_console::{assets, format::copyable_address};
 use strongroom_sandbox::browser::{Browser, Key, Window};
 
 use super::house::{House, assert_fits};

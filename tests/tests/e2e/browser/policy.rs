@@ -2,7 +2,7 @@
 //! change from the same policy is lost, and the pages say so before and after.
 
 use serde_json::json;
-use strongroom_pages::format::network_name;
+use strongroom_console::format::network_name;
 use strongroom_sandbox::browser::{Browser, Window};
 use strongroom_sandbox::journey::TIMEOUT;
 

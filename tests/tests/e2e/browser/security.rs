@@ -13,7 +13,7 @@ use strongroom_fixtures::founding::{label, public, sign};
 use strongroom_sandbox::browser::{Browser, Key, Window};
 use strongroom_sandbox::deployment::Desk;
 use strongroom_sandbox::journey::{TIMEOUT, text};
-use strongroom_signer_connection::codes::{Codes, Content, Scan};
+use strongroom_transport::codes::{Codes, Content, Scan};
 use uuid::Uuid;
 
 use super::{

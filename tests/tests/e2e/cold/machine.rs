@@ -11,7 +11,7 @@ use strongroom_sandbox::{
     deployment::{Desk, Hsm},
     journey::text,
 };
-use strongroom_signer_connection::codes::{Codes, Content};
+use strongroom_transport::codes::{Codes, Content};
 use tempfile::TempDir;
 
 use super::{camera, terminal::Terminal};

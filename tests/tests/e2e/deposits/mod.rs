@@ -19,12 +19,12 @@ use strongroom_domain::deposit::Deposit;
 use strongroom_domain::{
     AccountId, Address, DepositId, Network, Recorded, State, Stream, WalletId,
 };
-use strongroom_ledger::Position;
+use strongroom_eventlog::Position;
 use strongroom_sandbox::cursors::MemoryCursors;
 use strongroom_sandbox::logged::entries_after;
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 use strongroom_store::AppendLog;
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 
 /// Longer than any step takes on a busy machine.
 const TIMEOUT: Duration = Duration::from_secs(90);

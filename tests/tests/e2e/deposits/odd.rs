@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use strongroom_chains::ethereum::Chain;
 use strongroom_commands::ChainNodes;
 use strongroom_domain::{Network, deposit::Deposit};
-use strongroom_node_clients::{Credentials, Endpoint, EthereumNode};
+use strongroom_rpc::{Credentials, Endpoint, EthereumNode};
 use strongroom_sandbox::regtest::{Anvil, COIN, serve_json};
 use strongroom_store::ReadLog as _;
 

@@ -17,7 +17,7 @@ use strongroom_domain::{
     Address, Bytes, Command, Digest, Event, Head, LogId, Network, PersonId, ProposalId, Recorded,
     SignerId, State, Stream, Timestamp, decide, proposal_context,
 };
-use strongroom_ledger::{EntryRef, Note, Payload, Position, leaf_hash};
+use strongroom_eventlog::{EntryRef, Note, Payload, Position, leaf_hash};
 use strongroom_signer::identity::Identity;
 use uuid::Uuid;
 

@@ -23,9 +23,9 @@ use strongroom_domain::{
     AccountId, Actor, Address, AddressPath, Amount, Asset, Command, DepositId, Intent, Network,
     ProposalId, Rule, Spends, Stream, Timestamp, TransferId, WalletId,
 };
-use strongroom_ledger::export::Pair;
+use strongroom_eventlog::export::Pair;
 use strongroom_store::{Append, AppendLog as _};
-use strongroom_test_log::MemoryLog;
+use strongroom_store_testkit::MemoryLog;
 use uuid::Uuid;
 
 use super::catalogue::answers;

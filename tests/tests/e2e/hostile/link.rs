@@ -17,7 +17,7 @@ use strongroom_domain::{
 };
 use strongroom_sandbox::deployment::SignerProcess;
 use strongroom_signer::order::Signer;
-use strongroom_signer_connection::{TLS_NAME, TlsKey, connecting};
+use strongroom_transport::{TLS_NAME, TlsKey, connecting};
 
 use super::{forge::Forge, offline::Unlocked};
 

@@ -360,7 +360,7 @@ fn a_signer_killed_at_any_point_starts_again_and_continues() {
         world.restart(0);
         let head = world.link(0).head();
         let place = usize::try_from(head.position.get()).unwrap();
-        let leaf = strongroom_ledger::leaf_hash(world.forge.entries[place - 1].entry.as_bytes());
+        let leaf = strongroom_eventlog::leaf_hash(world.forge.entries[place - 1].entry.as_bytes());
         assert_eq!(head.leaf, leaf, "killed at step {step}");
         let reply = world.reader(0).commit(transfer, 1);
         assert!(matches!(reply, Reply::Stepped { .. }), "killed at step {step}: {reply:?}");

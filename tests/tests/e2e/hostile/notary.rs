@@ -9,9 +9,9 @@ use std::time::SystemTime;
 use strongroom_domain::charter::{OutsideWitness, WitnessAlgorithm, Witnessing};
 use strongroom_domain::protocol::{LogEntry, Order};
 use strongroom_domain::{Bytes, LogId};
-use strongroom_ledger::tree::{consistency_tiles, prove_consistency};
-use strongroom_ledger::witness::{AddCheckpoint, accept};
-use strongroom_ledger::{
+use strongroom_eventlog::tree::{consistency_tiles, prove_consistency};
+use strongroom_eventlog::witness::{AddCheckpoint, accept};
+use strongroom_eventlog::{
     Digest, Frontier, KeyName, LogKeys, Note, SignedCheckpoint, Tile, Tiles, Timestamp, TreeHead,
     WitnessKey, leaf_hash,
 };

@@ -21,7 +21,7 @@ use strongroom_signer::{
     order::{Signer, SignerParts},
     transport::PinnedServers,
 };
-use strongroom_signer_connection::TlsKey;
+use strongroom_transport::TlsKey;
 
 use super::{forge::clock, link::Link};
 

@@ -14,7 +14,7 @@ use strongroom_domain::{
     transfer::AttemptSigned,
     wallet::{AddressDerived, Tier},
 };
-use strongroom_signer_connection::TlsKey;
+use strongroom_transport::TlsKey;
 use uuid::Uuid;
 
 use super::{

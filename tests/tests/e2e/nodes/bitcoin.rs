@@ -8,7 +8,7 @@ use serde_json::json;
 use strongroom_chains::SignedTx;
 use strongroom_chains::bitcoin::Quote;
 use strongroom_domain::{Address, Amount, Tokens};
-use strongroom_node_clients::{
+use strongroom_rpc::{
     ChainNode as _, Held, Items, NodeError, RejectionReason, ScanScope, Submission,
     TransactionStatus,
 };
@@ -311,7 +311,7 @@ async fn a_node_of_another_chain_is_refused_whatever_is_asked() {
     for node in nodes() {
         let other = if node.network() == LITECOIN { BITCOIN } else { LITECOIN };
         let endpoint = node.endpoint();
-        let client = strongroom_node_clients::BitcoinNode::new(endpoint, other.chain()).unwrap();
+        let client = strongroom_rpc::BitcoinNode::new(endpoint, other.chain()).unwrap();
         let signed = SignedTx { raw: vec![1].into(), id: nobodys("01") };
         let refusals = [
             client.tip().await.unwrap_err(),

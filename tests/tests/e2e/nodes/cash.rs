@@ -5,7 +5,7 @@ use bitcoin::key::Keypair;
 use bitcoin::{PublicKey, ScriptBuf};
 use strongroom_domain::wallet::{OutPoint, SingleUse};
 use strongroom_domain::{Address, Amount, Bytes, Tokens};
-use strongroom_node_clients::{ChainNode, Items, RejectionReason, ScanScope, Submission};
+use strongroom_rpc::{ChainNode, Items, RejectionReason, ScanScope, Submission};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Btcd, CASH_HASH_TYPE, CashNode};
 
 use super::taproot::Spender;

@@ -3,7 +3,7 @@
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain, parse_address};
 use strongroom_domain::{Address, Amount, Network, Spends, Token, Tokens};
-use strongroom_node_clients::{
+use strongroom_rpc::{
     ChainNode, EthereumNode, NodeError, RejectionReason, Submission, TransactionStatus,
 };
 use strongroom_sandbox::regtest::{Anvil, COIN};

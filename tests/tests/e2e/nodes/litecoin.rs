@@ -3,7 +3,7 @@
 
 use serde_json::json;
 use strongroom_domain::{Address, Tokens};
-use strongroom_node_clients::{ChainNode, Submission, TransactionStatus};
+use strongroom_rpc::{ChainNode, Submission, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, Core};
 
 use super::taproot::Spender;

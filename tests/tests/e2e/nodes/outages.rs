@@ -5,9 +5,7 @@ use std::time::Duration;
 
 use serde_json::json;
 use strongroom_chains::{SignedTx, ethereum::Chain};
-use strongroom_node_clients::{
-    BitcoinNode, Credentials, Endpoint, EthereumNode, NodeError, Submission,
-};
+use strongroom_rpc::{BitcoinNode, Credentials, Endpoint, EthereumNode, NodeError, Submission};
 use strongroom_sandbox::regtest::{Anvil, BitcoinRegtest, Core, start_bitcoin};
 
 use super::taproot::Spender;
@@ -115,5 +113,5 @@ async fn a_stopped_anvil_returns_with_its_chain() {
     node.restart();
     assert_eq!(client.tip().await.unwrap(), before);
     let status = client.transaction_status(txid.trim_start_matches("0x")).await.unwrap();
-    assert!(matches!(status, strongroom_node_clients::TransactionStatus::InBlock(_)), "{status:?}");
+    assert!(matches!(status, strongroom_rpc::TransactionStatus::InBlock(_)), "{status:?}");
 }

@@ -11,7 +11,7 @@ use bitcoin::transaction::Version;
 use bitcoin::{Amount, OutPoint, ScriptBuf, Sequence, Transaction, TxIn, TxOut, Witness};
 use strongroom_chains::SignedTx;
 use strongroom_domain::wallet;
-use strongroom_node_clients::{RejectionReason, Submission, TransactionStatus};
+use strongroom_rpc::{RejectionReason, Submission, TransactionStatus};
 use strongroom_sandbox::regtest::{BitcoinRegtest, CASH, Core, LITECOIN, start_bitcoin};
 
 use super::cash;

@@ -7,8 +7,8 @@ use reqwest::Method;
 use serde_json::{Value, json};
 use strongroom_api::{config::Config, sign_in::Clock};
 use strongroom_domain::{AccountId, Address, Bytes, PersonId, WalletId};
+use strongroom_follower::{Client, Identity};
 use strongroom_server::{Monitor, ServeError, Server};
-use strongroom_verified_log::{Client, Identity};
 use tokio::sync::oneshot;
 
 use super::{House, founding::approval_key, seeded, template};

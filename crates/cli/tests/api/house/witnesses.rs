@@ -8,7 +8,7 @@ use std::{
 };
 
 use axum::{Router, extract::State, http::StatusCode, response::IntoResponse, routing::post};
-use strongroom_ledger::{
+use strongroom_eventlog::{
     AddCheckpoint, KeyName, LogVerifier, Timestamp, TreeHead, WitnessKey, witness,
 };
 use tokio::{net::TcpListener, sync::oneshot};

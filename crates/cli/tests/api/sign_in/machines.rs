@@ -11,7 +11,7 @@ use strongroom_domain::{
     Bytes, PersonId,
     charter::{Machine, PeopleChange, Role},
 };
-use strongroom_verified_log::AskError;
+use strongroom_follower::AskError;
 
 use crate::house::{Browser, House, PEOPLE, Reply, TestClock, UNCERTAIN_S, seeded};
 

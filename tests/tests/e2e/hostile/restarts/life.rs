@@ -13,7 +13,7 @@ use strongroom_domain::{
     wallet::Tier,
 };
 use strongroom_sandbox::logged::events;
-use strongroom_signer_connection::TlsKey;
+use strongroom_transport::TlsKey;
 use uuid::Uuid;
 
 use super::{

@@ -13,10 +13,10 @@ use rand::rngs::OsRng;
 use strongroom_api::{
     access::{Credentials, Method as Way, Nonces, People},
     sign_in::request_signature::{ClaimedSignature, SignableRequest, check_digest},
-    state::{ServerState, StateError},
 };
 use strongroom_domain::{PersonId, Timestamp};
 use strongroom_secrets::{Sealer, Secret};
+use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::{LogLocation, Options};
 use uuid::Uuid;
 use webauthn_authenticator_rs::{WebauthnAuthenticator as _, softpasskey::SoftPasskey};

@@ -11,12 +11,10 @@ use std::{
 use serde::{Deserialize, Serialize};
 use strongroom_commands::worker::{self, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
 use strongroom_domain::{Digest, Timestamp, charter::Role};
+use strongroom_service::state::ServerState;
 use tokio::time::Instant;
 
-use crate::{
-    state::ServerState,
-    webhooks::{Announcement, Webhooks},
-};
+use crate::webhooks::{Announcement, Webhooks};
 
 const STATE_KEY: &str = "alarms";
 /// The pause between two comparisons, so webhooks learn of an alarm at most this much later.
@@ -201,10 +199,8 @@ mod tests {
     use strongroom_store_testkit::MemoryLog;
 
     use super::*;
-    use crate::{
-        clock,
-        webhooks::{Endpoint, Outbox, WebhookConfig},
-    };
+    use crate::webhooks::{Endpoint, Outbox, WebhookConfig};
+    use strongroom_service::clock;
 
     /// A job whose only item waits for a person while the flag is set.
     struct Blocked(Arc<AtomicBool>);
@@ -243,7 +239,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
         let blocked = Arc::new(AtomicBool::new(true));
-        let state = ServerState::in_folder(folder.path()).await;
+        let (state, _) = crate::test_state(folder.path()).await;
         let start = async |worker: &mut Worker| {
             let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
             let webhooks = Webhooks::new(Vec::new(), outbox, state.clone());
@@ -293,7 +289,7 @@ mod tests {
     async fn an_alarm_that_opened_after_the_start_closes_at_once() {
         let folder = tempfile::tempdir().unwrap();
         let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
-        let state = ServerState::in_folder(folder.path()).await;
+        let (state, _) = crate::test_state(folder.path()).await;
         let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
         let webhooks = Webhooks::new(Vec::new(), outbox, state.clone());
         let mut worker = Worker::new(&bus);
@@ -328,7 +324,7 @@ mod tests {
             timeout_s: 1,
         };
         let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
-        let state = ServerState::in_folder(folder.path()).await;
+        let (state, _) = crate::test_state(folder.path()).await;
         let webhooks = Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox, state.clone());
         let announced = || webhooks.outbox().list("erp", None, 0, 10).unwrap().len();
         let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();

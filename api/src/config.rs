@@ -4,7 +4,6 @@
 use std::{
     collections::BTreeMap,
     fs,
-    io::IsTerminal as _,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     num::NonZeroU32,
     path::{Path, PathBuf},
@@ -17,7 +16,7 @@ use rustls::ClientConfig;
 use serde::{Deserialize, Deserializer, de::Error as _};
 use strongroom_domain::{Network, PersonId, SignerId, charter::TlsPublicKey};
 use strongroom_rpc::{ChainNode, Credentials, Endpoint, connect};
-use strongroom_secrets::LogOutput;
+use strongroom_service::Logging;
 use strongroom_store::{LogLocation, Options};
 
 #[derive(Clone, Debug, Deserialize)]
@@ -69,16 +68,6 @@ pub struct Config {
     pub limits: Limits,
 }
 
-/// The server's messages, on standard error.
-#[derive(Clone, Debug, Deserialize)]
-#[serde(deny_unknown_fields, default)]
-pub struct Logging {
-    /// Default: `text`.
-    pub format: LogFormat,
-    /// Which messages to write, as a filter of `tracing`. Default: `info`.
-    pub filter: String,
-}
-
 /// Where the log is.
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(deny_unknown_fields, default)]
@@ -89,15 +78,6 @@ pub struct LogStore {
     pub location: Option<LogLocation>,
     /// File with the database's password, if it has one. Its mode must be 0600.
     pub password_file: Option<PathBuf>,
-}
-
-#[derive(Clone, Copy, Debug, Default, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum LogFormat {
-    #[default]
-    Text,
-    /// One JSON object in each line.
-    Json,
 }
 
 #[derive(Clone, Debug, Deserialize)]
@@ -289,12 +269,6 @@ pub struct Limits {
     pub graphql_complexity: usize,
 }
 
-impl Default for Logging {
-    fn default() -> Self {
-        Self { format: LogFormat::Text, filter: "info".to_owned() }
-    }
-}
-
 impl Default for Pace {
     fn default() -> Self {
         Self {
@@ -453,20 +427,5 @@ impl NodeConfig {
             _ => Err("set either cookie_file, or both user and password_file, or none of them"
                 .to_owned()),
         }
-    }
-}
-
-impl Logging {
-    /// Has no effect if the process logs already.
-    pub fn init(&self) {
-        let filter = tracing_subscriber::EnvFilter::new(&self.filter);
-        let subscriber = tracing_subscriber::fmt()
-            .with_env_filter(filter)
-            .with_ansi(std::io::stderr().is_terminal())
-            .with_writer(|| LogOutput);
-        let _ = match self.format {
-            LogFormat::Text => subscriber.try_init(),
-            LogFormat::Json => subscriber.json().try_init(),
-        };
     }
 }

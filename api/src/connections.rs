@@ -15,7 +15,6 @@ use rustls::pki_types::CertificateDer;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     net::{TcpListener, TcpStream},
-    signal::unix::{SignalKind, signal},
     sync::{Semaphore, watch},
     time::timeout,
 };
@@ -155,16 +154,4 @@ impl AcceptedConnection {
             tracing::debug!(%peer, %error, "a connection failed");
         }
     }
-}
-
-/// Ends with SIGTERM or SIGINT.
-pub fn stop_signal() -> io::Result<impl Future<Output = ()> + Send> {
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    Ok(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-    })
 }

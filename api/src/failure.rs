@@ -6,9 +6,8 @@ use std::num::NonZeroU32;
 use strongroom_commands::CommandError;
 use strongroom_domain::{ProposalId, Refusal, TransferId};
 use strongroom_projections::{Behind, QueryError};
+use strongroom_service::state::StateError;
 use strongroom_store::ReadError;
-
-use crate::state::StateError;
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum Failure {

@@ -24,7 +24,6 @@ pub mod alarms;
 pub mod application;
 pub mod authorisation;
 pub mod caller;
-pub mod clock;
 pub mod config;
 pub mod connections;
 pub mod controls;
@@ -37,5 +36,17 @@ pub mod rest;
 pub mod scan_cursors;
 pub mod sign_in;
 mod slots;
-pub mod state;
 pub mod webhooks;
+
+/// Opens encrypted state in a directory, and returns it with its sealer.
+#[cfg(test)]
+async fn test_state(
+    directory: &std::path::Path,
+) -> (strongroom_service::state::ServerState, std::sync::Arc<strongroom_secrets::Sealer>) {
+    use strongroom_secrets::{Sealer, Secret};
+    let sealer =
+        Sealer::open_or_create(&directory.join("keys"), &Secret::new(b"passphrase".to_vec()));
+    let sealer = std::sync::Arc::new(sealer.unwrap());
+    let state = strongroom_service::state::ServerState::in_directory(directory, sealer.clone());
+    (state.await.unwrap(), sealer)
+}

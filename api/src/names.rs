@@ -5,8 +5,7 @@ use std::{collections::BTreeMap, fmt};
 
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{PersonId, policy::Label};
-
-use crate::state::{ServerState, StateError};
+use strongroom_service::state::{ServerState, StateError};
 
 /// The key in the server's state.
 const KEY: &str = "contacts";

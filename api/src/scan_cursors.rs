@@ -6,9 +6,8 @@ use strongroom_commands::{
     worker::StepError,
 };
 use strongroom_domain::Network;
+use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::BoxFuture;
-
-use crate::state::{ServerState, StateError};
 
 /// The [`CursorStore`] in a [`ServerState`].
 pub struct ScanCursors(pub ServerState);

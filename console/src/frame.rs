@@ -14,7 +14,6 @@ use serde::{Deserialize, de::DeserializeOwned};
 use strongroom_api::{
     application::Application,
     caller::Caller,
-    clock,
     failure::Failure,
     names::Names,
     rest::{Problem, ServerAddress, Shared},
@@ -23,6 +22,7 @@ use strongroom_domain::{
     PersonId, State, Timestamp, Tokens, charter::Role, labels::Labelled, policy::Policy,
 };
 use strongroom_projections::{CLIENTS, Row, WALLETS};
+use strongroom_service::clock;
 
 use crate::{
     PAGES,

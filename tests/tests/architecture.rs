@@ -212,8 +212,6 @@ const API_MODULES: &[&str] = &[
     "names",
     "access",
     "scan_cursors",
-    "state",
-    "clock",
 ];
 
 /// The last of `API_MODULES` that may use `axum`.

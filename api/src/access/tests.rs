@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 
 use strongroom_domain::{PersonId, Timestamp, charter::Role};
+use strongroom_service::state::StateError;
 use uuid::Uuid;
 
 use super::{
     Bounds, Credentials, Grant, IDLE_S, MAX_S, Method, People, TokenParts, Tokens, allows, network,
 };
-use crate::state::{ServerState, StateError};
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 const PERSON: PersonId = PersonId(Uuid::from_u128(1));
@@ -21,7 +21,7 @@ fn grant() -> Grant {
 #[tokio::test]
 async fn a_token_has_its_persons_roles_until_it_is_revoked() {
     let folder = tempfile::tempdir().unwrap();
-    let state = ServerState::in_folder(folder.path()).await;
+    let (state, _) = crate::test_state(folder.path()).await;
     let tokens = Tokens(state);
     let (text, id) = tokens.issue(grant(), NOW).await.unwrap();
     let presented = TokenParts::read(text.expose()).unwrap();
@@ -40,7 +40,7 @@ async fn a_token_has_its_persons_roles_until_it_is_revoked() {
 #[tokio::test]
 async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
     let folder = tempfile::tempdir().unwrap();
-    let state = ServerState::in_folder(folder.path()).await;
+    let (state, _) = crate::test_state(folder.path()).await;
     let people = People(state);
     let from = "192.0.2.1".parse().unwrap();
     let begin = |credentials: &mut Credentials| {
@@ -61,7 +61,7 @@ async fn a_session_ends_unless_it_is_used_and_cannot_go_on_for_ever() {
 #[tokio::test]
 async fn of_many_changes_at_once_none_is_lost() {
     let folder = tempfile::tempdir().unwrap();
-    let state = ServerState::in_folder(folder.path()).await;
+    let (state, _) = crate::test_state(folder.path()).await;
     let people = People(state);
     let proof = Uuid::from_u128(7);
     let until = NOW.plus_seconds(300);

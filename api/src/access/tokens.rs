@@ -8,11 +8,11 @@ use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, charter::Role};
 use strongroom_secrets::SecretText;
+use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::Change;
 use subtle::ConstantTimeEq as _;
 
 use super::SecretId;
-use crate::state::{LoadedValue, ServerState, StateError};
 
 const PREFIX: &str = "token/";
 

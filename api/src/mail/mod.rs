@@ -25,12 +25,12 @@ use strongroom_domain::{
     clearance_status,
     proposal::Proposal,
 };
+use strongroom_service::state::ServerState;
 use uuid::Uuid;
 
 use crate::{
     alarms::{Alarm, AlarmBoard},
     names,
-    state::ServerState,
 };
 
 /// The longest time between two looks at what waits for a person.

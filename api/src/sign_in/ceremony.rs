@@ -5,6 +5,7 @@
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use serde::{Deserialize, Serialize};
 use strongroom_domain::{Digest, PersonId, Timestamp};
+use strongroom_service::state::StateError;
 use utoipa::ToSchema;
 use uuid::Uuid;
 use webauthn_rs::prelude::{
@@ -12,7 +13,7 @@ use webauthn_rs::prelude::{
 };
 
 use super::SignIn;
-use crate::{failure::Failure, state::StateError};
+use crate::failure::Failure;
 
 /// How long a person has to use their passkey, in seconds.
 const OPEN_S: u64 = 5 * 60;

@@ -4,6 +4,7 @@
 use std::net::IpAddr;
 
 use strongroom_domain::{Digest, PersonId, Timestamp};
+use strongroom_service::state::StateError;
 use strongroom_store::Change;
 use webauthn_rs::prelude::RegisterPublicKeyCredential;
 
@@ -16,7 +17,6 @@ use super::{
 use crate::{
     access::{Account, Credentials, Invitation, Method, People, SignedIn},
     failure::Failure,
-    state::StateError,
 };
 
 pub struct Enrolled {

@@ -28,13 +28,13 @@ use ipnet::IpNet;
 use sha2::Sha256;
 use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
+use strongroom_service::state::{ServerState, StateError};
 
 use crate::{
     access::{Nonces, People, Program, SecretId, Session, Tokens},
     caller::STEP_UP_S,
     config::SignInConfig,
     failure::Failure,
-    state::{ServerState, StateError},
 };
 
 /// Why people can't sign in. The server doesn't start.

@@ -214,16 +214,16 @@ mod tests {
         access::{Account, Program},
         config::SignInConfig,
         sign_in::{CharterFacts, SignInParts},
-        state::{ServerState, StateError},
     };
+    use strongroom_service::state::StateError;
 
     #[tokio::test]
     async fn no_alarm_is_about_a_passkey_of_somebody_who_left() {
         let folder = tempfile::tempdir().unwrap();
-        let state = ServerState::in_folder(folder.path()).await;
+        let (state, sealer) = crate::test_state(folder.path()).await;
         let parts = SignInParts {
             program: Program::Custody,
-            sealer: state.sealer(),
+            sealer,
             state,
             charter: CharterFacts::new(|see| see(&State::default())),
             clock: Arc::new(|| Timestamp::from_micros(1_795_367_880_000_000)),

@@ -15,9 +15,9 @@ use rand::Rng as _;
 use reqwest::{StatusCode, header::RETRY_AFTER};
 use strongroom_commands::worker::{Job, Next, StepError, Wait, WorkerHandle, after};
 use strongroom_domain::{Timestamp, charter::Role};
+use strongroom_service::clock;
 
 use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
-use crate::clock;
 
 /// The longest pause between two attempts.
 const MAX_PAUSE: Duration = Duration::from_hours(6);

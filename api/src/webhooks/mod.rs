@@ -22,9 +22,8 @@ use std::{
 
 use strongroom_commands::{Bus, worker::Worker};
 use strongroom_projections::Projections;
+use strongroom_service::state::ServerState;
 use tokio::sync::mpsc;
-
-use crate::state::ServerState;
 
 use self::{delivery::Deliveries, follower::OutboxWriter, message::NewMessage};
 

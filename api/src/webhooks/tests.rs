@@ -22,7 +22,6 @@ use super::{
     Announcement, Delivery, Endpoint, EndpointError, Outbox, Secrets, WebhookConfig, Webhooks,
     endpoint::is_public, message::NewMessage,
 };
-use crate::state::ServerState;
 
 /// A webhook's secret, and the one that replaces it.
 const OLD: &str = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw";
@@ -110,7 +109,7 @@ impl Scene {
 
     async fn webhooks_with(&self, config: WebhookConfig) -> Webhooks {
         let outbox = Outbox::open(&self.folder.path().join("webhooks.db")).unwrap();
-        let state = ServerState::in_folder(self.folder.path()).await;
+        let (state, _) = crate::test_state(self.folder.path()).await;
         Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox, state)
     }
 
@@ -139,7 +138,7 @@ fn header<'a>(came: &'a Came, name: &str) -> &'a str {
 /// Starts only the job that delivers.
 async fn start(webhooks: &Webhooks) -> Worker {
     let log = Arc::new(MemoryLog::default());
-    let mut worker = Worker::new(&Bus::open(log, crate::clock::now).await.unwrap());
+    let mut worker = Worker::new(&Bus::open(log, strongroom_service::clock::now).await.unwrap());
     webhooks.start_without_events(&mut worker);
     worker
 }

@@ -11,10 +11,11 @@ use std::{
 use anyhow::{Result, anyhow, bail};
 use clap::Args;
 use serde_json::json;
-use strongroom_api::{config::Config, state::ServerState};
+use strongroom_api::config::Config;
 use strongroom_client::{Say, read_file, wait_for};
 use strongroom_secrets::{Existing, Sealer, make_private_folder, read_secret, write_durably};
 use strongroom_server::{data_directory::DataDirectory, log_backend, recovery};
+use strongroom_service::state::ServerState;
 use strongroom_store::{
     AppendLog, LogLocation, OpenError, Options,
     copy::{CopyError, catch_up, check},

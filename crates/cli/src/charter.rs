@@ -12,7 +12,6 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_api::{
     access::{Bounds, Grant, TokenId, TokenParts, Tokens},
-    clock,
     config::Config,
     names::{self, Names},
 };
@@ -26,6 +25,7 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{Existing, read_secret_text, write_durably};
 use strongroom_server::data_directory::DataDirectory;
+use strongroom_service::clock;
 use strongroom_store::{Position, Record};
 
 use crate::{

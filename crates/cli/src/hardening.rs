@@ -5,12 +5,12 @@ use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use strongroom_api::{
     access::Tokens,
-    clock,
     config::{Config, NodeConfig},
 };
 use strongroom_client::wait_for;
 use strongroom_domain::policy::{FindingKind, lint, lint_observers};
 use strongroom_secrets::confidential_url;
+use strongroom_service::clock;
 
 use crate::{
     log::server_state,

@@ -3,15 +3,13 @@
 use std::{fmt::Display, path::PathBuf, sync::Arc};
 
 use anyhow::{Result, anyhow};
-use strongroom_api::{
-    config::Config,
-    state::{MOVED_EXTENSION, ServerState},
-};
+use strongroom_api::config::Config;
 use strongroom_client::wait_for;
 use strongroom_domain::{Recorded, State, audit::Audited};
 use strongroom_eventlog::Chain;
 use strongroom_secrets::read_secret;
 use strongroom_server::{data_directory::DataDirectory, log_backend};
+use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, Options, PAGE_LIMIT, RawLog, RawRow,
 };

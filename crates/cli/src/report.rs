@@ -9,13 +9,13 @@ use std::path::PathBuf;
 use anyhow::{Result, anyhow, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_api::clock;
 use strongroom_client::{ExtraUserConfigFile, Say};
 use strongroom_domain::{Timestamp, statement};
 use strongroom_projections::evidence::{
     Evidence, Period, ReportSignature, Standard, parse_moment, read_controls,
 };
 use strongroom_secrets::{Existing, write_durably};
+use strongroom_service::clock;
 
 use crate::{ServerConfigFile, config_file::check_output_folder, log::walk};
 

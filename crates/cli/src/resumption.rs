@@ -9,7 +9,6 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_api::clock;
 use strongroom_client::{Say, UserConfigFile, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
@@ -18,6 +17,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_secrets::{Existing, write_durably};
+use strongroom_service::clock;
 
 use crate::{ServerConfigFile, config_file::OutputFile, log::open_configured};
 

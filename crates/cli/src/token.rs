@@ -9,7 +9,6 @@ use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
     access::{Bounds, Grant, TokenId, Tokens, network, role_of},
-    clock,
     config::Config,
 };
 use strongroom_client::{Say, wait_for};
@@ -18,6 +17,7 @@ use strongroom_domain::{
     charter::{Charter, Role},
 };
 use strongroom_eventlog::{EntryRef, leaf_hash};
+use strongroom_service::clock;
 use strongroom_store::RawRow;
 
 use crate::{
@@ -189,8 +189,8 @@ mod tests {
     use std::sync::Arc;
 
     use anyhow::anyhow;
-    use strongroom_api::state::ServerState;
     use strongroom_secrets::{Sealer, Secret};
+    use strongroom_service::state::ServerState;
     use strongroom_store::{LogLocation, Options};
 
     use super::*;

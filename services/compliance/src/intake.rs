@@ -19,7 +19,6 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use strongroom_api::{
     caller::{Caller, Credential},
-    clock,
     config::Limits,
     failure::Failure,
     rest::{Entrance, Id, Problem, limits::time},
@@ -30,6 +29,7 @@ use strongroom_domain::{
     ClientId, Digest, PersonId, Refusal, Rule, SubjectId, TransferId, charter::Role,
     clearance::About, subjects::Purpose,
 };
+use strongroom_service::clock;
 use tokio::{sync::mpsc::UnboundedSender, time::timeout};
 use uuid::Uuid;
 

@@ -8,10 +8,10 @@ use crate::{
 };
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
-use strongroom_api::clock;
 use strongroom_domain::{
     ClientId, Date, Digest, PersonId, State, SubjectId, Timestamp, subjects::Purpose,
 };
+use strongroom_service::clock;
 use uuid::Uuid;
 
 /// Each record belongs to a client. The journal belongs to nobody, so it is never erased.

@@ -13,7 +13,6 @@ use ml_dsa::Keypair as _;
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Deserialize, Serialize};
 use sha2::Sha256;
-use strongroom_api::clock;
 use strongroom_commands::{checkpoints::CheckpointSigner, signers::HeadSigner};
 use strongroom_domain::{
     Bytes, LogId, State,
@@ -21,6 +20,7 @@ use strongroom_domain::{
 };
 use strongroom_eventlog::{LogKeys, LogVerifier, SEED_BYTES, TreeHead};
 use strongroom_secrets::{DurableFileError, Existing, SealError, Sealer, Secret, write_durably};
+use strongroom_service::clock;
 use strongroom_transport::TlsKey;
 
 const LOG_KEY: &str = "log-key.sealed";

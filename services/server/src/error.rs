@@ -6,12 +6,12 @@ use strongroom_api::{
     config::NodeConfigError,
     mail::MailError,
     sign_in::SignInError,
-    state::StateError,
     webhooks::{EndpointError, OutboxError},
 };
 use strongroom_commands::{bus::LoadError, checkpoints::KeptError};
 use strongroom_projections::RunError;
 use strongroom_secrets::SecretFileError;
+use strongroom_service::state::StateError;
 
 use crate::data_directory::DataError;
 

@@ -9,7 +9,6 @@ use strongroom_api::{
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
     sign_in::{SignInError, Site},
-    state::ServerState,
     webhooks::{Announcement, Webhooks},
 };
 use strongroom_commands::{
@@ -31,6 +30,7 @@ use strongroom_commands::{
     worker::{StepError, Worker},
 };
 use strongroom_projections::Projections;
+use strongroom_service::state::ServerState;
 use strongroom_store::BoxFuture;
 use strongroom_transport::{TlsKey, connecting};
 use tokio::time::Instant;

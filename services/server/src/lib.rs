@@ -50,12 +50,9 @@ use strongroom_api::{
     alarms::AlarmBoard,
     application::{Application, ApplicationParts},
     authorisation::{Authorisation, Settings},
-    clock,
     config::Config,
-    connections::stop_signal,
     rest::operations,
     sign_in::{CharterFacts, Clock, CopiedPasskeys, SignIn, SignInParts},
-    state::ServerState,
     webhooks::{Endpoint, Outbox, Webhooks},
 };
 use strongroom_commands::{
@@ -65,6 +62,7 @@ use strongroom_commands::{
 };
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
+use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_store::{AppendLog, Position};
 use tokio::{sync::watch, task::JoinSet};
 

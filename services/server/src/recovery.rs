@@ -9,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use strongroom_api::{clock, config::Config};
+use strongroom_api::config::Config;
 use strongroom_commands::{
     Bus,
     checkpoints::Board,
@@ -20,6 +20,7 @@ use strongroom_eventlog::{
     Chain,
     export::{Reader, Writer},
 };
+use strongroom_service::clock;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
     copy::{CopyError, append_export},

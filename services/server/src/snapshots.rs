@@ -73,8 +73,9 @@ mod tests {
         let sealer = Sealer::create(home.path(), &Secret::new(b"p".to_vec())).unwrap();
         let snapshots = Snapshots::new(path.clone(), Arc::new(sealer));
         assert!(snapshots.read().await.is_none());
-        let bus =
-            Bus::open(Arc::new(MemoryLog::default()), strongroom_api::clock::now).await.unwrap();
+        let bus = Bus::open(Arc::new(MemoryLog::default()), strongroom_service::clock::now)
+            .await
+            .unwrap();
         snapshots.write(bus).await.unwrap();
         assert!(snapshots.read().await.is_some());
         let mut changed = std::fs::read(&path).unwrap();

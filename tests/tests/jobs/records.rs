@@ -16,7 +16,6 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
 use strongroom_api::alarms::AlarmBoard;
-use strongroom_api::state::ServerState;
 use strongroom_api::webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 use strongroom_chains::bitcoin::{Chain, Destination};
 use strongroom_commands::Bus;
@@ -34,6 +33,7 @@ use strongroom_domain::{Amount, Bytes, Network, PersonId, Recorded, State, state
 use strongroom_eventlog::Position;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
+use strongroom_service::state::ServerState;
 use strongroom_store::{BoxFuture, LogLocation, Options, ReadLog as _};
 
 pub(crate) async fn found(log: &FaultyLog) -> Institution {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_api::clock;
 use strongroom_commands::{Bus, Request};
 use strongroom_domain::{
     AccountId, Actor, Amount, Bytes, Command, DepositId, Digest, LogId, Network, PersonId,
@@ -20,6 +19,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_follower::AskError;
+use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::{

@@ -13,13 +13,13 @@ use axum::{
     http::{HeaderMap, Method, StatusCode, Uri},
 };
 use serde_json::{Value, json};
-use strongroom_api::clock;
 use strongroom_client::{Approve, UserConfigFile};
 use strongroom_commands::Request;
 use strongroom_domain::{
     AccountId, Actor, ClientId, Command, Date, Network, Timestamp, proposal::Subject,
 };
 use strongroom_eventlog::{Entry, Payload, leaf_hash};
+use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::house::{House, Running, approve, payment, person};

@@ -1,13 +1,13 @@
 //! Statements of accounts, and the receipts of their lines, after a booking between two clients.
 
 use serde_json::json;
-use strongroom_api::clock;
 use strongroom_commands::Request;
 use strongroom_domain::{
     AccountId, Actor, Amount, ClientId, Command, Date, Network,
     proposal::{Booking, Subject},
 };
 use strongroom_eventlog::Receipt;
+use strongroom_service::clock;
 use uuid::Uuid;
 
 use crate::{

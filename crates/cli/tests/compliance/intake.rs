@@ -14,11 +14,9 @@ use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 use strongroom_api::{
     access::Program,
-    clock,
     config::{Limits, SignInConfig},
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
-    state::ServerState,
 };
 use strongroom_commands::worker::Worker;
 use strongroom_compliance::{
@@ -38,6 +36,7 @@ use strongroom_domain::{
     subjects::Purpose,
 };
 use strongroom_secrets::{Sealer, Secret};
+use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, Options};
 use tokio::{
     net::TcpListener,

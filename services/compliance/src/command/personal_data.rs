@@ -9,13 +9,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_api::clock;
 use strongroom_client::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
 use strongroom_domain::{
     ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, policy::Label,
     subjects::Purpose,
 };
 use strongroom_secrets::{Existing, write_durably};
+use strongroom_service::clock;
 use strongroom_store::LogLocation;
 
 use crate::{

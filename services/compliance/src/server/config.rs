@@ -9,15 +9,13 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_api::{
-    clock,
-    config::{Logging, NodeConfig},
-    webhooks::WebhookConfig,
-};
+use strongroom_api::{config::NodeConfig, webhooks::WebhookConfig};
 use strongroom_client::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
+use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
+use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;
 
 use super::{failed, site::PagesConfig};
@@ -29,7 +27,6 @@ use crate::{
     screening::OracleConfig,
     travel::{Institution, Post, TravelRuleService},
 };
-use strongroom_follower::VerifiedLog;
 
 /// `compliance.toml`. `data`, `key`, `passphrase_file`, and the files of nodes and webhooks can be relative to its folder.
 #[derive(Deserialize)]

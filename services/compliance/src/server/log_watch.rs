@@ -7,22 +7,21 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, ensure};
 use strongroom_api::{
     alarms::{Alarm, AlarmBoard},
-    clock,
     config::NodeConfig,
-    connections::stop_signal,
     webhooks::{Endpoint, Outbox, Webhooks},
 };
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
 use strongroom_rpc::ChainNode;
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
+use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_worker::Worker;
 use tokio::{
     runtime::Runtime,
     time::{sleep, timeout},
 };
 
-use super::{Config, open_state};
+use super::Config;
 use crate::{Custody, Settings, observer};
 
 /// The folder in `data` with the open alarms and the messages to webhooks.
@@ -153,7 +152,7 @@ impl<'a> LogWatch<'a> {
         worker: &mut Worker,
     ) -> Result<(Webhooks, AlarmBoard)> {
         let folder = self.config.data.join(ALARMS_FOLDER);
-        let state = open_state(&folder, sealer).await?;
+        let state = ServerState::in_directory(&folder, Arc::clone(sealer)).await?;
         let outbox = Outbox::open(&folder.join("webhooks.db"))?;
         let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox, state.clone());
         webhooks.start_without_events(worker);

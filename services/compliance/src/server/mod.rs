@@ -8,12 +8,12 @@ pub mod travel;
 pub(crate) use config::{Config, TravelConfig};
 pub(crate) use log_watch::observe;
 
-use std::{fmt::Display, net::SocketAddr, path::Path, sync::Arc, time::Duration};
+use std::{fmt::Display, net::SocketAddr, time::Duration};
 
 use anyhow::{Result, anyhow};
 use reqwest::redirect::Policy;
-use strongroom_api::{connections::stop_signal, state::ServerState};
-use strongroom_secrets::{Sealer, read_secret, read_secret_text};
+use strongroom_secrets::{read_secret, read_secret_text};
+use strongroom_service::stop_signal;
 use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::JoinSet, time::timeout};
 
 use self::{config::ServiceConfig, log_watch::LogWatch};
@@ -22,7 +22,6 @@ use crate::{
     pages::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
 };
-use strongroom_store::{LogLocation, Options};
 
 /// How long requests can continue when the server stops.
 const FINISH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -60,14 +59,6 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
     let runtime = Runtime::new()?;
     let site = runtime.block_on(site::open(config, passphrase, custody, desk.clone()))?;
     runtime.block_on(run(config, &log_watch, site))
-}
-
-/// Opens the encrypted state in a folder, such as accounts or open alarms.
-async fn open_state(folder: &Path, sealer: &Arc<Sealer>) -> Result<ServerState> {
-    // The location only tells `ServerState` to use SQLite. This server writes no log, so `log.db` is never opened.
-    let location = LogLocation::Sqlite(folder.join("log.db"));
-    let file = folder.join("state.db");
-    Ok(ServerState::open(&location, &Options::default(), &file, Arc::clone(sealer)).await?)
 }
 
 async fn listen(address: SocketAddr) -> Result<TcpListener> {

@@ -6,16 +6,16 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use strongroom_api::{
     access::Program,
-    clock,
     config::{Limits, SignInConfig},
     connections::Serving,
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
 use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
+use strongroom_service::{clock, state::ServerState};
 use tokio::{net::TcpListener, sync::watch};
 
-use super::{Config, failed, open_state};
+use super::{Config, failed};
 use crate::{
     Custody, Desk, Intake,
     pages::{Site, router},
@@ -54,7 +54,7 @@ pub(super) async fn open(
 ) -> Result<Site> {
     let folder = config.data.join("sign-in");
     let sealer = Arc::new(Sealer::open_or_create(&folder, &passphrase)?);
-    let state = open_state(&folder, &sealer).await?;
+    let state = ServerState::in_directory(&folder, Arc::clone(&sealer)).await?;
     let log = custody.log();
     let served_mark = config.data.join(SERVED_MARK);
     let parts = SignInParts {

@@ -14,7 +14,6 @@ use crate::{
 use rand::{Rng as _, rngs::OsRng};
 use serde::Deserialize;
 use serde_json::Value;
-use strongroom_api::clock;
 use strongroom_chains::{least_payment, messages};
 use strongroom_domain::{
     Address, Amount, Asset, ClientId, Digest, Network, State, SubjectId, Timestamp, TransferId,
@@ -23,6 +22,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_follower::VerifiedLog;
+use strongroom_service::clock;
 use uuid::Uuid;
 
 /// For how long a client can sign a text, in seconds.

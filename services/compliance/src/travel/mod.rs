@@ -34,7 +34,6 @@ use crate::{
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use std::{collections::BTreeSet, sync::Arc};
-use strongroom_api::clock;
 use strongroom_domain::{
     Address, Amount, Asset, ClearanceStatus, ClientId, DepositId, Digest, Network, State,
     SubjectId, Timestamp,
@@ -46,6 +45,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::Transfer,
 };
+use strongroom_service::clock;
 use strongroom_worker::{Log as _, Next, StepError, Wait};
 use tokio::sync::Mutex;
 use uuid::Uuid;

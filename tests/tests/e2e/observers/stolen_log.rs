@@ -25,7 +25,8 @@ impl StolenLog {
     pub(super) fn open(strongroom: &Deployment) -> Self {
         let runtime = Runtime::new().unwrap();
         let log = SqliteLog::open(strongroom.log_file()).unwrap();
-        let bus = runtime.block_on(Bus::open(Arc::new(log), strongroom_api::clock::now)).unwrap();
+        let bus =
+            runtime.block_on(Bus::open(Arc::new(log), strongroom_service::clock::now)).unwrap();
         Self { bus, runtime }
     }
 

@@ -12,11 +12,7 @@ use anyhow::Result;
 use clap::Parser as _;
 use ed25519_dalek::Signer as _;
 use serde_json::{Value, json};
-use strongroom_api::{
-    access::{Bounds, Grant, Tokens, role_of},
-    clock,
-    state::ServerState,
-};
+use strongroom_api::access::{Bounds, Grant, Tokens, role_of};
 use strongroom_cli::Arguments;
 use strongroom_client::Say;
 use strongroom_domain::{
@@ -26,6 +22,7 @@ use strongroom_domain::{
 };
 use strongroom_secrets::{Sealer, read_secret};
 use strongroom_server::data_directory::DataDirectory;
+use strongroom_service::{clock, state::ServerState};
 use strongroom_store::{LogLocation, Options};
 use tempfile::TempDir;
 

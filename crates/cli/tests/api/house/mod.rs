@@ -143,7 +143,7 @@ impl House {
         match Config::read(&self.configured(more)) {
             Ok(config) => {
                 let sealer = Arc::clone(&self.sealer);
-                let clock = Arc::new(strongroom_api::clock::now);
+                let clock = Arc::new(strongroom_service::clock::now);
                 Server::open_with_clock(config, sealer, clock).await.err().unwrap().to_string()
             }
             Err(error) => error.to_string(),

@@ -76,7 +76,7 @@ impl House {
             let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
             runtime.unwrap().block_on(async move {
                 let log = SqliteLog::open(path).unwrap();
-                let bus = Bus::open(Arc::new(log), strongroom_api::clock::now).await.unwrap();
+                let bus = Bus::open(Arc::new(log), strongroom_service::clock::now).await.unwrap();
                 work(&bus).await
             })
         };

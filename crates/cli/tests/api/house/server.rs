@@ -64,7 +64,7 @@ impl Answer {
 
 impl Running {
     pub(crate) async fn start(config: &Path) -> Self {
-        Self::start_at(config, Arc::new(strongroom_api::clock::now)).await
+        Self::start_at(config, Arc::new(strongroom_service::clock::now)).await
     }
 
     /// Uses another clock for sessions, codes and signed requests.

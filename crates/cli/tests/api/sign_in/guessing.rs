@@ -4,10 +4,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use serde_json::{Value, json};
-use strongroom_api::{
-    access::{Credentials, People},
-    state::{ServerState, StateError},
-};
+use strongroom_api::access::{Credentials, People};
+use strongroom_service::state::{ServerState, StateError};
 use strongroom_store::{LogLocation, Options};
 
 use crate::house::{Browser, House, TestClock, person};

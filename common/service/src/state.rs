@@ -6,11 +6,11 @@ use std::{collections::BTreeMap, path::Path, sync::Arc};
 
 use rand::{RngCore as _, rngs::OsRng};
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_commands::worker::StepError;
 use strongroom_secrets::{SealError, Sealer, Secret};
 use strongroom_store::{
     Change, KeyValues, KeyValuesError, LogLocation, OpenError, Options, StoredValue,
 };
+use strongroom_worker::StepError;
 use zeroize::Zeroizing;
 
 /// The extension of the file after its values were moved to PostgreSQL.
@@ -82,6 +82,13 @@ impl ServerState {
             state.adopt(file).await?;
         }
         Ok(state)
+    }
+
+    /// Opens `state.db` in a directory, for a service that writes no event log and has no standby.
+    pub async fn in_directory(directory: &Path, sealer: Arc<Sealer>) -> Result<Self, StateError> {
+        // The location only selects SQLite: `log.db` is never opened.
+        let location = LogLocation::Sqlite(directory.join("log.db"));
+        Self::open(&location, &Options::default(), &directory.join("state.db"), sealer).await
     }
 
     /// Takes over what the server kept in a file before its log was moved to PostgreSQL. Otherwise used invitations would
@@ -292,17 +299,8 @@ mod tests {
         Arc::new(Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap())
     });
 
-    impl ServerState {
-        /// The state of a test.
-        pub(crate) async fn in_folder(folder: &Path) -> Self {
-            let log = LogLocation::Sqlite(folder.join("log.db"));
-            let file = folder.join("state.db");
-            Self::open(&log, &Options::default(), &file, Arc::clone(&SEALER)).await.unwrap()
-        }
-
-        pub(crate) fn sealer(&self) -> Arc<Sealer> {
-            Arc::clone(&self.sealer)
-        }
+    async fn open(directory: &Path) -> ServerState {
+        ServerState::in_directory(directory, Arc::clone(&SEALER)).await.unwrap()
     }
 
     /// A standby took the empty database for a lost state, and began a new one.
@@ -310,16 +308,16 @@ mod tests {
     async fn an_old_state_is_not_mixed_with_a_new_one() {
         let folders = [(); 3].map(|()| tempfile::tempdir().unwrap());
         let file = folders[0].path().join("state.db");
-        let old = ServerState::in_folder(folders[0].path()).await;
+        let old = open(folders[0].path()).await;
         old.secret("names").await.unwrap();
         old.put("name/ada", &"Ada").await.unwrap();
         drop(old);
-        let new = ServerState::in_folder(folders[1].path()).await;
+        let new = open(folders[1].path()).await;
         new.secret("names").await.unwrap();
         let refused = new.adopt(&file).await;
         assert!(matches!(refused, Err(StateError::StartedSecond { .. })));
         assert!(file.exists() && new.get::<String>("name/ada").await.unwrap().is_none());
-        let empty = ServerState::in_folder(folders[2].path()).await;
+        let empty = open(folders[2].path()).await;
         empty.adopt(&file).await.unwrap();
         assert!(!file.exists() && empty.get::<String>("name/ada").await.unwrap().is_some());
     }
@@ -327,7 +325,7 @@ mod tests {
     #[tokio::test]
     async fn values_are_encrypted_and_bound_to_their_keys() {
         let folder = tempfile::tempdir().unwrap();
-        let state = ServerState::in_folder(folder.path()).await;
+        let state = open(folder.path()).await;
         state.put("name/ada", &"Ada Lovelace").await.unwrap();
         state.put("name/bob", &"Bob").await.unwrap();
         let secret = state.secret("decoys").await.unwrap();

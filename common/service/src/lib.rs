@@ -1,0 +1,10 @@
+//! What the custody server, the compliance server and the observer all need as long-running processes: the wall clock,
+//! [`Logging`], graceful shutdown, and encrypted [`state`] outside the event log.
+
+pub mod clock;
+mod logging;
+mod shutdown;
+pub mod state;
+
+pub use logging::{LogFormat, Logging};
+pub use shutdown::stop_signal;

@@ -1,0 +1,47 @@
+//! Diagnostic logging, which is unrelated to the event log.
+
+use std::io::IsTerminal as _;
+
+use serde::Deserialize;
+use strongroom_secrets::LogOutput;
+
+/// The `[log]` section of a service's configuration. Messages go to standard error.
+#[derive(Clone, Debug, Deserialize)]
+#[serde(deny_unknown_fields, default)]
+pub struct Logging {
+    /// Default: `text`.
+    pub format: LogFormat,
+    /// Which messages to write, as a filter of `tracing`. Default: `info`.
+    pub filter: String,
+}
+
+/// The format of log messages.
+#[derive(Clone, Copy, Debug, Default, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum LogFormat {
+    #[default]
+    Text,
+    /// One JSON object in each line.
+    Json,
+}
+
+impl Default for Logging {
+    fn default() -> Self {
+        Self { format: LogFormat::Text, filter: "info".to_owned() }
+    }
+}
+
+impl Logging {
+    /// Has no effect if the process logs already.
+    pub fn init(&self) {
+        let filter = tracing_subscriber::EnvFilter::new(&self.filter);
+        let subscriber = tracing_subscriber::fmt()
+            .with_env_filter(filter)
+            .with_ansi(std::io::stderr().is_terminal())
+            .with_writer(|| LogOutput);
+        let _ = match self.format {
+            LogFormat::Text => subscriber.try_init(),
+            LogFormat::Json => subscriber.json().try_init(),
+        };
+    }
+}

@@ -4,8 +4,9 @@ use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
-use strongroom_api::config::{Config, NodeConfig};
+use strongroom_api::config::Config;
 use strongroom_client::{Say, direct_client, wait_for};
+use strongroom_rpc::NodeConfig;
 use strongroom_secrets::free_disk_bytes;
 use strongroom_server::{check_configuration, data_directory::DataDirectory};
 use tokio::{

@@ -3,12 +3,10 @@
 use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use strongroom_api::{
-    access::Tokens,
-    config::{Config, NodeConfig},
-};
+use strongroom_api::{access::Tokens, config::Config};
 use strongroom_client::wait_for;
 use strongroom_domain::policy::{FindingKind, lint, lint_observers};
+use strongroom_rpc::NodeConfig;
 use strongroom_secrets::confidential_url;
 use strongroom_service::clock;
 

@@ -5,11 +5,12 @@ use std::{collections::BTreeSet, fs::File};
 
 use strongroom_api::{
     access::Program,
-    config::{Config, NodeConfigError},
+    config::Config,
     sign_in::{SignIn, SignInError},
     webhooks::Endpoint,
 };
 use strongroom_projections::evidence::read_controls;
+use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::read_secret;
 use strongroom_store::{LogLocation, PostgresLog};
 use strongroom_transport::TlsKey;

@@ -3,13 +3,13 @@
 use std::{io, net::SocketAddr};
 
 use strongroom_api::{
-    config::NodeConfigError,
     mail::MailError,
     sign_in::SignInError,
     webhooks::{EndpointError, OutboxError},
 };
 use strongroom_commands::{bus::LoadError, checkpoints::KeptError};
 use strongroom_projections::RunError;
+use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::SecretFileError;
 use strongroom_service::state::StateError;
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
     alarms::AlarmBoard,
-    config::{Config, NodeConfig, Pace, SectionConfig, SignerConfig},
+    config::{Config, Pace, SectionConfig, SignerConfig},
     controls::Controls,
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
@@ -30,6 +30,7 @@ use strongroom_commands::{
     worker::{StepError, Worker},
 };
 use strongroom_projections::Projections;
+use strongroom_rpc::NodeConfig;
 use strongroom_service::state::ServerState;
 use strongroom_store::BoxFuture;
 use strongroom_transport::{TlsKey, connecting};

@@ -9,11 +9,12 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_api::{config::NodeConfig, webhooks::WebhookConfig};
+use strongroom_api::webhooks::WebhookConfig;
 use strongroom_client::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
+use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
 use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;

@@ -7,12 +7,11 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use anyhow::{Result, anyhow, ensure};
 use strongroom_api::{
     alarms::{Alarm, AlarmBoard},
-    config::NodeConfig,
     webhooks::{Endpoint, Outbox, Webhooks},
 };
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
-use strongroom_rpc::ChainNode;
+use strongroom_rpc::{ChainNode, NodeConfig};
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_worker::Worker;

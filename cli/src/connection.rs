@@ -5,6 +5,7 @@ use std::{error::Error, time::Duration};
 
 use anyhow::{Result, anyhow};
 use serde_json::Value;
+use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::SecretText;
 use uuid::Uuid;
 
@@ -16,28 +17,6 @@ pub struct ServerClient {
 
 /// The longest answer of the server, which may be stolen. A page of the log's largest entries is shorter.
 const MAX_ANSWER_BYTES: usize = 256 << 20;
-
-/// Creates a client that uses no proxy and follows no redirect, because others would get its secrets, and could answer.
-pub fn direct_client(timeout: Duration) -> reqwest::Result<reqwest::Client> {
-    let builder = reqwest::Client::builder().no_proxy().redirect(reqwest::redirect::Policy::none());
-    // Some sources of prices refuse requests without a user agent.
-    builder.timeout(timeout).user_agent("strongroom").build()
-}
-
-/// Reads a response's body. `None` if it is longer than `max_bytes`. Errors don't contain the URL, which may be secret.
-pub async fn read_body(
-    mut response: reqwest::Response,
-    max_bytes: usize,
-) -> reqwest::Result<Option<Vec<u8>>> {
-    let mut body = Vec::new();
-    while let Some(chunk) = response.chunk().await.map_err(reqwest::Error::without_url)? {
-        body.extend_from_slice(&chunk);
-        if body.len() > max_bytes {
-            return Ok(None);
-        }
-    }
-    Ok(Some(body))
-}
 
 impl ServerClient {
     pub fn new(url: &str, token: SecretText) -> Result<Self> {

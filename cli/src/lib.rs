@@ -41,7 +41,7 @@ mod visit;
 mod wallet;
 
 pub use approve::{Approve, CheckedStatement};
-pub use connection::{ServerClient, direct_client, read_body};
+pub use connection::ServerClient;
 pub use cosigners::{KeyProofCommand, PsbtCommand};
 pub use key::{KeyCommand, OpenApprovalKey};
 pub use lightning::LightningCommand;

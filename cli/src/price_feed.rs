@@ -20,13 +20,11 @@ use strongroom_domain::{
     price::{Quote, Quoted},
     statement,
 };
+use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal, read_secret_text};
 use tokio::time::{MissedTickBehavior, interval};
 
-use crate::{
-    ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, direct_client, read_body,
-    read_file, wait_for,
-};
+use crate::{ExtraUserConfigFile, OpenApprovalKey, cant_read, cant_write, read_file, wait_for};
 
 #[cfg(test)]
 mod tests;

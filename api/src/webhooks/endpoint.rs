@@ -12,7 +12,6 @@ use std::{
 use reqwest::{
     Client, Url,
     dns::{Addrs, Name, Resolve, Resolving},
-    redirect::Policy,
 };
 use serde::Deserialize;
 
@@ -122,9 +121,7 @@ impl Endpoint {
             return Err(wrong("the address is private: set allow_private if it belongs to you"));
         }
         // No proxy, because it would resolve names itself, also to private addresses.
-        let mut client = Client::builder()
-            .redirect(Policy::none())
-            .no_proxy()
+        let mut client = strongroom_http::direct_builder()
             .timeout(Duration::from_secs(config.timeout_s.clamp(1, 120)))
             .user_agent(concat!("strongroom/", env!("CARGO_PKG_VERSION")));
         if !config.allow_private {

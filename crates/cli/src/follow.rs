@@ -24,9 +24,7 @@ use futures::{
 use serde_json::{Value, json};
 use strongroom_api::application::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
-use strongroom_client::{
-    Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient, direct_client, read_body,
-};
+use strongroom_client::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient};
 use strongroom_domain::{
     Event, Intent, MAX_TOGETHER, ProposalId, Recorded, Stream, TransferId,
     call::{Call, Function},
@@ -35,6 +33,7 @@ use strongroom_domain::{
     statement::Answer,
 };
 use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
+use strongroom_http::{direct_client, read_body};
 use strongroom_secrets::{confidential_url, outlive_terminal};
 use tokio::{
     sync::{Semaphore, mpsc, oneshot},

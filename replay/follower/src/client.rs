@@ -5,7 +5,6 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use reqwest::{
     Method, Response, StatusCode,
     header::{HeaderMap, HeaderName, HeaderValue},
-    redirect::Policy,
 };
 use serde::Deserialize;
 use serde_json::Value;
@@ -72,8 +71,7 @@ struct FeedEntry {
 impl Client {
     /// `url` must be the origin that the server's configuration names, without a path.
     pub fn new(url: &str, identity: Identity) -> Result<Self, String> {
-        // Proxies and redirects would get the token, so neither is used.
-        let http = reqwest::Client::builder().no_proxy().redirect(Policy::none()).timeout(TIMEOUT);
+        let http = strongroom_http::direct_builder().timeout(TIMEOUT);
         let http = http.build().map_err(|error| error.to_string())?;
         let url = url.trim_end_matches('/').to_owned();
         Ok(Self { http, url, identity: Arc::new(identity) })

@@ -9,13 +9,13 @@ use std::{
     path::{Path, PathBuf},
     time::Duration,
 };
-use strongroom_client::read_body;
 use strongroom_domain::{
     Address, State, Stream, Timestamp,
     charter::Role,
     lists::{ListRead, MAX_CHANGES},
     policy::{Label, ListRules},
 };
+use strongroom_http::read_body;
 use strongroom_sanctions::{File, SOURCES, Source};
 use strongroom_secrets::{Existing, write_durably};
 use strongroom_worker::{Job, Log as _, Next, StepError, Wait, Wakeup, after};

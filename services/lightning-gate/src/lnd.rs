@@ -6,7 +6,7 @@ use base64::{
     Engine as _,
     engine::general_purpose::{STANDARD, URL_SAFE},
 };
-use reqwest::{Client, Method, RequestBuilder, Response, redirect::Policy};
+use reqwest::{Client, Method, RequestBuilder, Response};
 use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use serde::{
     Deserialize, Deserializer,
@@ -306,10 +306,8 @@ impl Lnd {
         let file = &config.certificate_file;
         let certificate = CertificateDer::from_pem_file(file)
             .map_err(|error| format!("{}: {error}", file.display()))?;
-        let http = Client::builder()
+        let http = strongroom_http::direct_builder()
             .use_preconfigured_tls(strongroom_transport::anonymous(certificate)?)
-            .no_proxy()
-            .redirect(Policy::none())
             .connect_timeout(ANSWER_TIMEOUT)
             .build()?;
         let macaroon = read_binary_secret(&config.macaroon_file)?;

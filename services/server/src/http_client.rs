@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use reqwest::{Client, Response, Url, redirect::Policy};
+use reqwest::{Client, Response, Url};
 use strongroom_secrets::confidential_url;
 
 use crate::ServeError;
@@ -14,7 +14,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Creates a client that talks only to the URLs that it is given: it uses no proxy, and follows no redirect.
 pub(super) fn new() -> Result<Client, ServeError> {
-    let builder = Client::builder().no_proxy().redirect(Policy::none());
+    let builder = strongroom_http::direct_builder();
     let client = builder.connect_timeout(CONNECT_TIMEOUT).timeout(ANSWER_TIMEOUT).build();
     client.map_err(|error| ServeError::Setting(format!("can't create an HTTP client: {error}")))
 }
@@ -33,13 +33,8 @@ pub(super) fn error_text(error: reqwest::Error) -> String {
 }
 
 /// Refuses a longer answer, so that a broken service can't fill the memory.
-pub(super) async fn read_text(mut answer: Response, max_bytes: usize) -> Result<String, String> {
-    let mut bytes = Vec::new();
-    while let Some(chunk) = answer.chunk().await.map_err(error_text)? {
-        bytes.extend_from_slice(&chunk);
-        if bytes.len() > max_bytes {
-            return Err(format!("the answer has more than {max_bytes} bytes"));
-        }
-    }
+pub(super) async fn read_text(answer: Response, max_bytes: usize) -> Result<String, String> {
+    let bytes = strongroom_http::read_body(answer, max_bytes).await.map_err(error_text)?;
+    let bytes = bytes.ok_or_else(|| format!("the answer has more than {max_bytes} bytes"))?;
     String::from_utf8(bytes).map_err(|_binary| "the answer is not a text".to_owned())
 }

@@ -4,7 +4,7 @@
 use super::{Finding, Question, ScreeningQuery, ScreeningService};
 use futures::future::BoxFuture;
 use serde::{Deserialize, Serialize};
-use strongroom_client::read_body;
+use strongroom_http::read_body;
 use strongroom_secrets::SecretText;
 use strongroom_worker::StepError::{self, Unavailable};
 

@@ -11,7 +11,6 @@ pub(crate) use log_watch::observe;
 use std::{fmt::Display, net::SocketAddr, time::Duration};
 
 use anyhow::{Result, anyhow};
-use reqwest::redirect::Policy;
 use strongroom_secrets::{read_secret, read_secret_text};
 use strongroom_service::stop_signal;
 use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::JoinSet, time::timeout};
@@ -31,12 +30,7 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The services that the configuration names, and the comparison with sanctions lists.
 fn services(config: &Config, index: NameIndex) -> Result<Vec<Box<dyn ScreeningService>>> {
-    // A proxy or the target of a redirect would get the questions, which can contain names.
-    let http = reqwest::Client::builder()
-        .no_proxy()
-        .redirect(Policy::none())
-        .timeout(ANSWER_TIMEOUT)
-        .build()?;
+    let http = strongroom_http::direct_builder().timeout(ANSWER_TIMEOUT).build()?;
     let oracle = SanctionsOracle { http: http.clone(), networks: config.oracle.clone() };
     let mut services: Vec<Box<dyn ScreeningService>> =
         vec![Box::new(ListedNames(index)), Box::new(oracle)];

@@ -2,7 +2,7 @@
 //! have compared it.
 
 use super::trp::VERSION;
-use reqwest::{StatusCode, redirect::Policy};
+use reqwest::StatusCode;
 use rustls::{
     ServerConfig,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
@@ -10,8 +10,8 @@ use rustls::{
 };
 use serde_json::Value;
 use std::{sync::Arc, time::Duration};
-use strongroom_client::read_body;
 use strongroom_domain::Digest;
+use strongroom_http::read_body;
 use strongroom_secrets::Secret;
 use strongroom_transport::{connecting_with_certificate, listening_with_certificate};
 use strongroom_worker::StepError;
@@ -71,8 +71,8 @@ impl Post {
         let tls =
             connecting_with_certificate(self.certificate.clone(), self.key.clone_key(), accept);
         let tls = tls.map_err(|error| unavailable(&error))?;
-        let http = reqwest::Client::builder().use_preconfigured_tls(tls);
-        let http = http.no_proxy().redirect(Policy::none()).timeout(TIMEOUT).build();
+        let http = strongroom_http::direct_builder().use_preconfigured_tls(tls);
+        let http = http.timeout(TIMEOUT).build();
         let http = http.map_err(|error| unavailable(&error))?;
         let message = http.post(url).header("api-version", VERSION);
         let answer = message.header("request-identifier", request).json(body).send().await;

@@ -1,0 +1,32 @@
+//! Outbound HTTP with safe defaults. Node clients have their own transport in `chains/rpc`.
+
+use std::time::Duration;
+
+use reqwest::{Client, ClientBuilder, redirect::Policy};
+
+/// Returns a builder that ignores proxy settings and follows no redirects. A proxy or a redirect target would receive
+/// the request's secrets, and could forge the response. The caller must set a timeout.
+pub fn direct_builder() -> ClientBuilder {
+    Client::builder().no_proxy().redirect(Policy::none())
+}
+
+/// Builds a [direct](direct_builder) client with a timeout for whole requests. Fails if TLS can't be initialized.
+pub fn direct_client(timeout: Duration) -> reqwest::Result<Client> {
+    // Some price sources reject requests without a user agent.
+    direct_builder().timeout(timeout).user_agent("strongroom").build()
+}
+
+/// Reads a response's body. `None` if it is longer than `max_bytes`. Errors don't contain the URL, which may be secret.
+pub async fn read_body(
+    mut response: reqwest::Response,
+    max_bytes: usize,
+) -> reqwest::Result<Option<Vec<u8>>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await.map_err(reqwest::Error::without_url)? {
+        body.extend_from_slice(&chunk);
+        if body.len() > max_bytes {
+            return Ok(None);
+        }
+    }
+    Ok(Some(body))
+}

@@ -41,7 +41,7 @@ pub struct Config {
     #[serde(default)]
     pub witnesses: Vec<WitnessConfig>,
     #[serde(default)]
-    pub webhooks: Vec<crate::webhooks::WebhookConfig>,
+    pub webhooks: Vec<strongroom_webhooks::WebhookConfig>,
     /// If it is missing, the server sends no e-mail.
     pub mail: Option<crate::mail::MailConfig>,
     #[serde(default)]

@@ -206,7 +206,6 @@ const API_MODULES: &[&str] = &[
     "caller",
     "failure",
     "mail",
-    "alarms",
     "controls",
     "webhooks",
     "names",

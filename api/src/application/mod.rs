@@ -60,12 +60,13 @@ use strongroom_commands::{
 use strongroom_domain::{Actor, Command, Intent, Timestamp};
 use strongroom_projections::{Projections, QueryError, View};
 use strongroom_service::state::ServerState;
+use strongroom_webhooks::{Webhooks, alarms::AlarmBoard};
 use tokio::{sync::Mutex, time::Instant};
 
 use self::budget::Budgets;
 use crate::{
-    alarms::AlarmBoard, authorisation::Authorisation, caller::Caller, config::Limits,
-    controls::Controls, failure::Failure, webhooks::Webhooks,
+    authorisation::Authorisation, caller::Caller, config::Limits, controls::Controls,
+    failure::Failure,
 };
 
 /// All operations of the API that are rows beside their functions.

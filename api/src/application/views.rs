@@ -10,13 +10,10 @@ use strongroom_domain::{
 };
 use strongroom_projections::{Balance, Row};
 use strongroom_rpc::Liquidity;
+use strongroom_webhooks::{Message, alarms};
 use utoipa::ToSchema;
 
-use crate::{
-    alarms,
-    caller::{Caller, Credential},
-    webhooks::Message,
-};
+use crate::caller::{Caller, Credential};
 
 /// In the log's own JSON form.
 pub type Json = serde_json::Value;

@@ -3,6 +3,7 @@
 
 use serde::Deserialize;
 use strongroom_domain::{SignerId, charter::Role, labels::Labelled};
+use strongroom_webhooks::{Delivery, Message, OutboxError};
 use utoipa::IntoParams;
 
 use super::{
@@ -10,10 +11,7 @@ use super::{
     operation::{get, get_with_query},
     views,
 };
-use crate::{
-    authorisation::{Load, OPERATORS},
-    webhooks::{Delivery, Message, OutboxError},
-};
+use crate::authorisation::{Load, OPERATORS};
 
 /// Everybody who may look over webhooks. Only administrators can send a message again.
 const WEBHOOK_READERS: &[Role] = &[Role::Officer, Role::Auditor, Role::Administrator];

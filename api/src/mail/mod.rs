@@ -26,12 +26,10 @@ use strongroom_domain::{
     proposal::Proposal,
 };
 use strongroom_service::state::ServerState;
+use strongroom_webhooks::alarms::{Alarm, AlarmBoard};
 use uuid::Uuid;
 
-use crate::{
-    alarms::{Alarm, AlarmBoard},
-    names,
-};
+use crate::names;
 
 /// The longest time between two looks at what waits for a person.
 const MAX_INTERVAL_S: u64 = 10;

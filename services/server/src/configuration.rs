@@ -7,13 +7,13 @@ use strongroom_api::{
     access::Program,
     config::Config,
     sign_in::{SignIn, SignInError},
-    webhooks::Endpoint,
 };
 use strongroom_projections::evidence::read_controls;
 use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::read_secret;
 use strongroom_store::{LogLocation, PostgresLog};
 use strongroom_transport::TlsKey;
+use strongroom_webhooks::Endpoint;
 
 use crate::{ServeError, data_directory::DataDirectory, jobs, prices, witness::HttpWitness};
 

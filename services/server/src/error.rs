@@ -2,16 +2,13 @@
 
 use std::{io, net::SocketAddr};
 
-use strongroom_api::{
-    mail::MailError,
-    sign_in::SignInError,
-    webhooks::{EndpointError, OutboxError},
-};
+use strongroom_api::{mail::MailError, sign_in::SignInError};
 use strongroom_commands::{bus::LoadError, checkpoints::KeptError};
 use strongroom_projections::RunError;
 use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::SecretFileError;
 use strongroom_service::state::StateError;
+use strongroom_webhooks::{EndpointError, OutboxError};
 
 use crate::data_directory::DataError;
 

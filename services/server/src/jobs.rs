@@ -3,13 +3,11 @@
 use std::{sync::Arc, time::Duration};
 
 use strongroom_api::{
-    alarms::AlarmBoard,
     config::{Config, Pace, SectionConfig, SignerConfig},
     controls::Controls,
     mail::{Mailer, PageOrigins},
     scan_cursors::ScanCursors,
     sign_in::{SignInError, Site},
-    webhooks::{Announcement, Webhooks},
 };
 use strongroom_commands::{
     Bus, ChainNodes,
@@ -34,6 +32,7 @@ use strongroom_rpc::NodeConfig;
 use strongroom_service::state::ServerState;
 use strongroom_store::BoxFuture;
 use strongroom_transport::{TlsKey, connecting};
+use strongroom_webhooks::{Announcement, Webhooks, alarms::AlarmBoard};
 use tokio::time::Instant;
 
 use crate::{

@@ -47,13 +47,11 @@ use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
     access::Program,
-    alarms::AlarmBoard,
     application::{Application, ApplicationParts},
     authorisation::{Authorisation, Settings},
     config::Config,
     rest::operations,
     sign_in::{CharterFacts, Clock, CopiedPasskeys, SignIn, SignInParts},
-    webhooks::{Endpoint, Outbox, Webhooks},
 };
 use strongroom_commands::{
     Bus, LogClock,
@@ -64,6 +62,7 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_store::{AppendLog, Position};
+use strongroom_webhooks::{Endpoint, Outbox, Webhooks, alarms::AlarmBoard};
 use tokio::{sync::watch, task::JoinSet};
 
 use self::{
@@ -183,8 +182,8 @@ impl Server {
         drop(tls);
         worker.start(CopiedPasskeys(Arc::clone(&sign_in)));
         let outbox = Outbox::open(&directory.webhooks())?;
-        let webhooks = Webhooks::new(endpoints, outbox, state.clone());
-        webhooks.start(&bus, &projections, &mut worker);
+        let webhooks = Webhooks::new(endpoints, outbox);
+        strongroom_api::webhooks::start(&webhooks, &state, &bus, &projections, &mut worker);
         let alarms = AlarmBoard::open(worker.handle(), webhooks.clone(), state.clone()).await;
         worker.start(alarms.clone());
         worker.start(Deadlines::new(bus.clone(), jobs::reminder_sender(&webhooks)));

@@ -15,8 +15,6 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, LazyLock, Mutex};
 use std::time::Duration;
-use strongroom_api::alarms::AlarmBoard;
-use strongroom_api::webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 use strongroom_chains::bitcoin::{Chain, Destination};
 use strongroom_commands::Bus;
 use strongroom_commands::deadlines::Deadlines;
@@ -35,6 +33,8 @@ use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::ServerState;
 use strongroom_store::{BoxFuture, LogLocation, Options, ReadLog as _};
+use strongroom_webhooks::alarms::AlarmBoard;
+use strongroom_webhooks::{Endpoint, Outbox, WebhookConfig, Webhooks};
 
 pub(crate) async fn found(log: &FaultyLog) -> Institution {
     Institution::found_on(Bus::open(Arc::new(log.clone()), clock).await.unwrap()).await
@@ -195,8 +195,8 @@ impl Receiver {
     ) -> Webhooks {
         let outbox = Outbox::open(&self.folder.path().join(outbox)).unwrap();
         let endpoints = Endpoint::all(std::slice::from_ref(config)).unwrap();
-        let webhooks = Webhooks::new(endpoints, outbox, self.state.clone());
-        webhooks.start(bus, &self.reports, worker);
+        let webhooks = Webhooks::new(endpoints, outbox);
+        strongroom_api::webhooks::start(&webhooks, &self.state, bus, &self.reports, worker);
         webhooks
     }
 }

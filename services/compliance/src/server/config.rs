@@ -9,7 +9,6 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_api::webhooks::WebhookConfig;
 use strongroom_client::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
@@ -18,6 +17,7 @@ use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
 use strongroom_service::{Logging, clock};
 use strongroom_store::LogLocation;
+use strongroom_webhooks::WebhookConfig;
 
 use super::{failed, site::PagesConfig};
 use crate::{

@@ -5,15 +5,15 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
-use strongroom_api::{
-    alarms::{Alarm, AlarmBoard},
-    webhooks::{Endpoint, Outbox, Webhooks},
-};
 use strongroom_client::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
 use strongroom_rpc::{ChainNode, NodeConfig};
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
+use strongroom_webhooks::{
+    Endpoint, Outbox, Webhooks,
+    alarms::{Alarm, AlarmBoard},
+};
 use strongroom_worker::Worker;
 use tokio::{
     runtime::Runtime,
@@ -153,7 +153,7 @@ impl<'a> LogWatch<'a> {
         let folder = self.config.data.join(ALARMS_FOLDER);
         let state = ServerState::in_directory(&folder, Arc::clone(sealer)).await?;
         let outbox = Outbox::open(&folder.join("webhooks.db"))?;
-        let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox, state.clone());
+        let webhooks = Webhooks::new(Endpoint::all(&self.config.webhooks)?, outbox);
         webhooks.start_without_events(worker);
         let board = AlarmBoard::open(worker.handle(), webhooks.clone(), state).await;
         Ok((webhooks, board))

@@ -9,7 +9,7 @@ use std::{
 
 use rusqlite::{Connection, OptionalExtension as _, Row, params};
 use serde::Deserialize;
-use strongroom_commands::worker::StepError;
+use strongroom_worker::StepError;
 
 use super::{Queue, message::NewMessage};
 
@@ -157,7 +157,7 @@ impl Outbox {
 
     /// Returns the webhook's cursor. All messages up to `delivered` were delivered or given up, perhaps by
     /// another server.
-    pub(super) fn begin(&self, webhook: &str, delivered: u64) -> Result<u64, OutboxError> {
+    pub fn begin(&self, webhook: &str, delivered: u64) -> Result<u64, OutboxError> {
         let mut db = self.db();
         let transaction = db.transaction()?;
         // If more was delivered than this outbox ever had, another server was active since. It has also delivered what
@@ -181,7 +181,7 @@ impl Outbox {
 
     /// Returns the position up to which this server has delivered or given up all messages. `None`: the webhook is new
     /// here.
-    pub(super) fn delivered_up_to(&self, webhook: &str) -> Result<Option<u64>, OutboxError> {
+    pub fn delivered_up_to(&self, webhook: &str) -> Result<Option<u64>, OutboxError> {
         let cursor = "SELECT cursor FROM webhooks WHERE id = ?1";
         let cursor =
             self.db().query_row(cursor, [webhook], |row| read_unsigned(row, 0)).optional()?;
@@ -192,11 +192,7 @@ impl Outbox {
 
     /// Returns the first position after `delivered` whose message waits. Earlier messages may wait again,
     /// because a person has sent them again.
-    pub(super) fn first_waiting(
-        &self,
-        webhook: &str,
-        delivered: u64,
-    ) -> Result<Option<u64>, OutboxError> {
+    pub fn first_waiting(&self, webhook: &str, delivered: u64) -> Result<Option<u64>, OutboxError> {
         let db = self.db();
         let mut statement = db.prepare_cached(FIRST_WAITING_POSITION)?;
         let waiting = statement
@@ -205,7 +201,7 @@ impl Outbox {
     }
 
     /// Adds messages and moves the cursor, in one transaction.
-    pub(super) fn advance(
+    pub fn advance(
         &self,
         webhook: &str,
         messages: &[NewMessage],
@@ -225,12 +221,12 @@ impl Outbox {
     }
 
     /// Does nothing if the message exists.
-    pub(super) fn put(&self, webhook: &str, message: &NewMessage) -> Result<(), OutboxError> {
+    pub(crate) fn put(&self, webhook: &str, message: &NewMessage) -> Result<(), OutboxError> {
         Ok(insert(&self.db(), webhook, message)?)
     }
 
     /// Returns the queues that have messages to deliver.
-    pub(super) fn queues(&self) -> Result<Vec<Queue>, OutboxError> {
+    pub(crate) fn queues(&self) -> Result<Vec<Queue>, OutboxError> {
         let db = self.db();
         let waiting = "SELECT DISTINCT webhook, lane FROM messages WHERE delivery = 'waiting'";
         let mut statement = db.prepare_cached(waiting)?;
@@ -239,14 +235,14 @@ impl Outbox {
     }
 
     /// Returns the queue's next message to deliver.
-    pub(super) fn first(&self, queue: &Queue) -> Result<Option<Message>, OutboxError> {
+    pub(crate) fn first(&self, queue: &Queue) -> Result<Option<Message>, OutboxError> {
         let db = self.db();
         let mut statement = db.prepare_cached(NEXT_MESSAGE)?;
         statement.query_and_then([&queue.webhook, &queue.lane], message)?.next().transpose()
     }
 
     /// Doesn't wait for the disk. If a power failure undoes this, the message is sent again with the same id.
-    pub(super) fn delivered(&self, place: u64, last: &str) -> Result<(), OutboxError> {
+    pub(crate) fn delivered(&self, place: u64, last: &str) -> Result<(), OutboxError> {
         let db = self.db();
         let mut statement = db.prepare_cached(
             "UPDATE messages SET delivery = 'delivered', attempts = attempts + 1, last = ?2
@@ -261,7 +257,7 @@ impl Outbox {
     }
 
     /// `next_at` is the time of the next attempt. `None`: the message is given up.
-    pub(super) fn failed(
+    pub(crate) fn failed(
         &self,
         place: u64,
         last: &str,
@@ -277,13 +273,13 @@ impl Outbox {
     }
 
     /// Lets everything that waits for a webhook be tried now.
-    pub(super) fn retry_now(&self, webhook: &str) -> Result<(), OutboxError> {
+    pub(crate) fn retry_now(&self, webhook: &str) -> Result<(), OutboxError> {
         self.db().execute(RETRY_NOW, [webhook])?;
         Ok(())
     }
 
     /// `None`: there is no such message.
-    pub(super) fn resend(&self, webhook: &str, id: &str) -> Result<Option<Message>, OutboxError> {
+    pub(crate) fn resend(&self, webhook: &str, id: &str) -> Result<Option<Message>, OutboxError> {
         let db = self.db();
         db.execute(
             "UPDATE messages SET delivery = 'waiting', attempts = 0, next_at = 0

@@ -9,12 +9,12 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
-use strongroom_commands::worker::{self, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
 use strongroom_domain::{Digest, Timestamp, charter::Role};
 use strongroom_service::state::ServerState;
+use strongroom_worker::{self as worker, Job, Next, OpenAlarm, StepError, Wait, WorkerHandle};
 use tokio::time::Instant;
 
-use crate::webhooks::{Announcement, Webhooks};
+use crate::{Announcement, Webhooks};
 
 const STATE_KEY: &str = "alarms";
 /// The pause between two comparisons, so webhooks learn of an alarm at most this much later.
@@ -192,15 +192,16 @@ mod tests {
         sync::atomic::{AtomicBool, Ordering},
     };
 
-    use strongroom_commands::{
-        Bus,
-        worker::{Wakeup, Worker},
-    };
-    use strongroom_store_testkit::MemoryLog;
+    use strongroom_secrets::{Sealer, Secret};
+    use strongroom_worker::{Wakeup, Worker};
 
     use super::*;
-    use crate::webhooks::{Endpoint, Outbox, WebhookConfig};
-    use strongroom_service::clock;
+    use crate::{Endpoint, Outbox, WebhookConfig, tests::EmptyLog};
+
+    async fn open_state(directory: &std::path::Path) -> ServerState {
+        let sealer = Sealer::create(&directory.join("keys"), &Secret::new(b"passphrase".to_vec()));
+        ServerState::in_directory(directory, Arc::new(sealer.unwrap())).await.unwrap()
+    }
 
     /// A job whose only item waits for a person while the flag is set.
     struct Blocked(Arc<AtomicBool>);
@@ -237,17 +238,16 @@ mod tests {
     #[tokio::test]
     async fn an_alarm_keeps_its_time_while_an_item_waits_for_a_person() {
         let folder = tempfile::tempdir().unwrap();
-        let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
         let blocked = Arc::new(AtomicBool::new(true));
-        let (state, _) = crate::test_state(folder.path()).await;
+        let state = open_state(folder.path()).await;
         let start = async |worker: &mut Worker| {
             let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
-            let webhooks = Webhooks::new(Vec::new(), outbox, state.clone());
+            let webhooks = Webhooks::new(Vec::new(), outbox);
             let board = AlarmBoard::open(worker.handle(), webhooks, state.clone()).await;
             worker.start(Blocked(Arc::clone(&blocked)));
             board
         };
-        let mut worker = Worker::new(&bus);
+        let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
         until("open", || !board.list().is_empty()).await;
         board.step(&"webhooks", &mut Alarms::new()).await.unwrap();
@@ -262,7 +262,7 @@ mod tests {
 
         // After a restart, or on another server, it is open before any item has run, and since the same time.
         worker.stop().await;
-        let mut worker = Worker::new(&bus);
+        let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
         assert_eq!(board.list(), std::slice::from_ref(&alarm));
         until("open again", || !worker.handle().alarms().is_empty()).await;
@@ -276,7 +276,7 @@ mod tests {
 
         // If no item reports it after a restart, it closes after two minutes.
         worker.stop().await;
-        let mut worker = Worker::new(&bus);
+        let mut worker = Worker::new(&EmptyLog);
         let board = start(&mut worker).await;
         assert_eq!(board.list(), [alarm]);
         tokio::time::pause();
@@ -288,11 +288,10 @@ mod tests {
     #[tokio::test]
     async fn an_alarm_that_opened_after_the_start_closes_at_once() {
         let folder = tempfile::tempdir().unwrap();
-        let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
-        let (state, _) = crate::test_state(folder.path()).await;
+        let state = open_state(folder.path()).await;
         let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
-        let webhooks = Webhooks::new(Vec::new(), outbox, state.clone());
-        let mut worker = Worker::new(&bus);
+        let webhooks = Webhooks::new(Vec::new(), outbox);
+        let mut worker = Worker::new(&EmptyLog);
         let board = AlarmBoard::open(worker.handle(), webhooks, state).await;
         let blocked = Arc::new(AtomicBool::new(true));
         worker.start(Blocked(Arc::clone(&blocked)));
@@ -324,11 +323,10 @@ mod tests {
             timeout_s: 1,
         };
         let outbox = Outbox::open(&folder.path().join("webhooks.db")).unwrap();
-        let (state, _) = crate::test_state(folder.path()).await;
-        let webhooks = Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox, state.clone());
+        let state = open_state(folder.path()).await;
+        let webhooks = Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox);
         let announced = || webhooks.outbox().list("erp", None, 0, 10).unwrap().len();
-        let bus = Bus::open(Arc::new(MemoryLog::default()), clock::now).await.unwrap();
-        let mut worker = Worker::new(&bus);
+        let mut worker = Worker::new(&EmptyLog);
         worker.start(Blocked(Arc::new(AtomicBool::new(true))));
         let board = AlarmBoard::open(worker.handle(), webhooks.clone(), state).await;
         until("open", || !board.list().is_empty()).await;

@@ -13,9 +13,9 @@ use std::{
 
 use rand::Rng as _;
 use reqwest::{StatusCode, header::RETRY_AFTER};
-use strongroom_commands::worker::{Job, Next, StepError, Wait, WorkerHandle, after};
 use strongroom_domain::{Timestamp, charter::Role};
 use strongroom_service::clock;
+use strongroom_worker::{Job, Next, StepError, Wait, WorkerHandle, after};
 
 use super::{Endpoint, Message, Outbox, OutboxError, Secrets, WebhookConfig, Webhooks};
 
@@ -40,7 +40,7 @@ impl fmt::Display for Queue {
 }
 
 /// The job. Its items are the queues.
-pub(super) struct Deliveries {
+pub(crate) struct Deliveries {
     webhooks: Webhooks,
     worker: WorkerHandle,
     /// The webhooks whose receivers may be unavailable. At the start all of them, so that the first answer of each lets
@@ -49,7 +49,7 @@ pub(super) struct Deliveries {
 }
 
 impl Deliveries {
-    pub(super) fn new(webhooks: Webhooks, worker: WorkerHandle) -> Self {
+    pub(crate) fn new(webhooks: Webhooks, worker: WorkerHandle) -> Self {
         let names = webhooks.endpoints().iter().map(|endpoint| endpoint.name().to_owned());
         let unavailable = Mutex::new(names.collect());
         Self { webhooks, worker, unavailable }

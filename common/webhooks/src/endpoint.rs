@@ -65,9 +65,9 @@ const fn seconds() -> u64 {
 }
 
 pub struct Endpoint {
-    pub(crate) config: WebhookConfig,
-    pub(crate) url: Url,
-    pub(super) client: Client,
+    pub config: WebhookConfig,
+    pub url: Url,
+    pub(crate) client: Client,
 }
 
 /// Why a webhook can't be used as it is configured. The server doesn't start.
@@ -165,7 +165,7 @@ fn is_name(text: &str) -> bool {
 }
 
 /// Resolves names, without private addresses. It is asked for each connection, because a name can change.
-pub(super) struct PublicOnly;
+pub(crate) struct PublicOnly;
 
 impl Resolve for PublicOnly {
     fn resolve(&self, name: Name) -> Resolving {
@@ -185,7 +185,7 @@ impl Resolve for PublicOnly {
 }
 
 /// Whether an address is in the public internet, by IANA's registries of special-purpose addresses.
-pub(super) fn is_public(address: IpAddr) -> bool {
+pub(crate) fn is_public(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(address) => is_public_v4(address),
         IpAddr::V6(address) => is_public_v6(address),

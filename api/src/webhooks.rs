@@ -9,17 +9,17 @@ use std::{
 
 use strongroom_commands::{
     Bus, recorded,
-    worker::{Job, Next, StepError, Wait, Wakeup, after},
+    worker::{Job, Next, StepError, Wait, Wakeup, Worker, after},
 };
 use strongroom_domain::{
     Intent, ProposalId, Recorded, RecordedEvent, Stream, Timestamp, TransferId,
     proposal::{Abandon, ProposedTransfer, RaiseFeeCap, Subject},
 };
 use strongroom_projections::{Filter, PROPOSALS, Projections, QueryError};
+use strongroom_service::state::ServerState;
 use strongroom_store::{PAGE_LIMIT, Position};
+use strongroom_webhooks::{Endpoint, NewMessage, Queue, Webhooks};
 use tokio::time::Instant;
-
-use super::{Endpoint, Queue, Webhooks, message::NewMessage};
 
 /// How often to store what was delivered. A server that takes over sends again what was delivered since.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -27,8 +27,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 const CATCH_UP: Duration = Duration::from_secs(10);
 
 /// Its items are the webhooks' names.
-pub(super) struct OutboxWriter {
+struct OutboxWriter {
     webhooks: Webhooks,
+    state: ServerState,
     bus: Bus,
     reports: Projections,
     /// Where new webhooks begin, unless they are configured otherwise.
@@ -36,7 +37,7 @@ pub(super) struct OutboxWriter {
 }
 
 /// How far a webhook is.
-pub(super) struct Progress {
+struct Progress {
     /// The last entry for which messages were created.
     cursor: u64,
     /// The position in the server's state: all messages up to it were delivered or given up.
@@ -45,15 +46,28 @@ pub(super) struct Progress {
     next: Timestamp,
 }
 
-impl OutboxWriter {
-    pub(super) fn new(webhooks: Webhooks, bus: Bus, reports: Projections) -> Self {
-        let head = bus.log().head().position.get();
-        Self { webhooks, bus, reports, head }
-    }
+/// Starts the jobs that fill and empty the outbox.
+pub fn start(
+    webhooks: &Webhooks,
+    state: &ServerState,
+    bus: &Bus,
+    reports: &Projections,
+    worker: &mut Worker,
+) {
+    webhooks.start_deliveries(worker);
+    worker.start(OutboxWriter {
+        webhooks: webhooks.clone(),
+        state: state.clone(),
+        bus: bus.clone(),
+        reports: reports.clone(),
+        head: bus.log().head().position.get(),
+    });
+}
 
+impl OutboxWriter {
     /// Finds out where this server continues.
     async fn begin(&self, endpoint: &Endpoint) -> Result<Progress, StepError> {
-        let state = &self.webhooks.0.state;
+        let state = &self.state;
         let key = key(endpoint.name());
         let delivered = if let Some(loaded) = state.get::<u64>(&key).await? {
             loaded.value
@@ -67,7 +81,7 @@ impl OutboxWriter {
             start
         };
         let cursor = self.webhooks.outbox().begin(endpoint.name(), delivered)?;
-        self.webhooks.ready().insert(endpoint.name().to_owned());
+        self.webhooks.mark_ready(endpoint.name());
         Ok(Progress { cursor, delivered, next: self.bus.now() })
     }
 
@@ -85,7 +99,7 @@ impl OutboxWriter {
         let waiting = self.webhooks.outbox().first_waiting(webhook, progress.delivered)?;
         let delivered = waiting.map_or(progress.cursor, |position| position.saturating_sub(1));
         if delivered > progress.delivered {
-            self.webhooks.0.state.put(&key(webhook), &delivered).await?;
+            self.state.put(&key(webhook), &delivered).await?;
             progress.delivered = delivered;
         }
         progress.next = after(now, INTERVAL);

@@ -10,10 +10,10 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::post,
 };
+use futures::future::BoxFuture;
 use standardwebhooks::Webhook as Verifier;
-use strongroom_commands::{Bus, worker::Worker};
 use strongroom_domain::{Timestamp, TransferId};
-use strongroom_store_testkit::MemoryLog;
+use strongroom_worker::{Log, Wake, Worker};
 use tempfile::TempDir;
 use tokio::sync::{Mutex, Notify, mpsc};
 use uuid::Uuid;
@@ -103,14 +103,13 @@ impl Scene {
         }
     }
 
-    async fn webhooks(&self) -> Webhooks {
-        self.webhooks_with(self.config()).await
+    fn webhooks(&self) -> Webhooks {
+        self.webhooks_with(self.config())
     }
 
-    async fn webhooks_with(&self, config: WebhookConfig) -> Webhooks {
+    fn webhooks_with(&self, config: WebhookConfig) -> Webhooks {
         let outbox = Outbox::open(&self.folder.path().join("webhooks.db")).unwrap();
-        let (state, _) = crate::test_state(self.folder.path()).await;
-        Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox, state)
+        Webhooks::new(Endpoint::all(&[config]).unwrap(), outbox)
     }
 
     async fn next(&mut self) -> Came {
@@ -135,10 +134,25 @@ fn header<'a>(came: &'a Came, name: &str) -> &'a str {
     came.0[name].to_str().unwrap()
 }
 
+/// A log without entries, on the wall clock.
+#[derive(Clone)]
+pub(crate) struct EmptyLog;
+
+impl Log for EmptyLog {
+    fn now(&self) -> Timestamp {
+        strongroom_service::clock::now()
+    }
+    fn durable(&self) -> BoxFuture<'_, ()> {
+        Box::pin(std::future::ready(()))
+    }
+    fn follow(&self, _: Wake) -> BoxFuture<'static, String> {
+        Box::pin(std::future::pending())
+    }
+}
+
 /// Starts only the job that delivers.
-async fn start(webhooks: &Webhooks) -> Worker {
-    let log = Arc::new(MemoryLog::default());
-    let mut worker = Worker::new(&Bus::open(log, strongroom_service::clock::now).await.unwrap());
+fn start(webhooks: &Webhooks) -> Worker {
+    let mut worker = Worker::new(&EmptyLog);
     webhooks.start_without_events(&mut worker);
     worker
 }
@@ -153,9 +167,9 @@ async fn settled(webhooks: &Webhooks) {
 #[tokio::test]
 async fn a_message_verifies_by_the_standard_and_contains_only_ids() {
     let mut scene = Scene::new([]).await;
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     let came = scene.next().await;
     Verifier::new(OLD).unwrap().verify(came.1.as_bytes(), &came.0).unwrap();
     assert!(Verifier::new(NEW).unwrap().verify(came.1.as_bytes(), &came.0).is_err());
@@ -174,8 +188,8 @@ async fn a_message_verifies_by_the_standard_and_contains_only_ids() {
 #[tokio::test]
 async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
     let mut scene = Scene::new([]).await;
-    let webhooks = scene.webhooks().await;
-    let worker = start(&webhooks).await;
+    let webhooks = scene.webhooks();
+    let worker = start(&webhooks);
     for (number, file, good) in
         [(1, format!("{NEW}\n{OLD}\n"), vec![NEW, OLD]), (2, NEW.to_owned(), vec![NEW])]
     {
@@ -195,10 +209,10 @@ async fn while_a_secret_is_replaced_both_verify_without_a_restart() {
 async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
     let held = Arc::new(Notify::new());
     let mut scene = Scene::new([Answer::Never(Arc::clone(&held))]).await;
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     webhooks.put("erp", reminder(3, 8)).unwrap();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n3");
@@ -213,9 +227,9 @@ async fn a_payments_messages_are_sent_in_order_and_others_do_not_wait() {
 async fn a_message_that_was_given_up_can_be_sent_again() {
     let answers = [500, 429, 404].map(Answer::Status);
     let mut scene = Scene::new(answers).await;
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     for _ in 0..3 {
         assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     }
@@ -235,10 +249,10 @@ async fn a_message_that_was_given_up_can_be_sent_again() {
 async fn all_messages_that_a_receiver_rejects_share_one_alarm() {
     let scene = Scene::new((0..100).map(|_| Answer::Status(500))).await;
     let config = WebhookConfig { attempts: 100, ..scene.config() };
-    let webhooks = scene.webhooks_with(config).await;
+    let webhooks = scene.webhooks_with(config);
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 8)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     while worker.handle().alarms().values().map(|open| open.items).sum::<usize>() < 2 {
         tokio::time::sleep(std::time::Duration::from_millis(5)).await;
     }
@@ -251,8 +265,8 @@ async fn all_messages_that_a_receiver_rejects_share_one_alarm() {
 async fn waiting_messages_are_sent_at_once_when_the_receiver_is_back() {
     let mut scene = Scene::new([Answer::Status(502)]).await;
     let config = WebhookConfig { first_pause_ms: 3_600_000, ..scene.config() };
-    let webhooks = scene.webhooks_with(config).await;
-    let worker = start(&webhooks).await;
+    let webhooks = scene.webhooks_with(config);
+    let worker = start(&webhooks);
     webhooks.put("erp", reminder(1, 7)).unwrap();
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_n1");
     while webhooks.outbox().list("erp", None, 0, 10).unwrap()[0].attempts == 0 {
@@ -270,9 +284,9 @@ async fn a_redirect_is_not_followed() {
     let mut scene = Scene::new([]).await;
     let elsewhere = format!("http://{}/hook?elsewhere", scene.address);
     scene.receiver.answers.lock().await.push_back(Answer::Redirect(elsewhere));
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     scene.next().await;
     // The next attempt uses the configured URL again.
     scene.next().await;
@@ -286,16 +300,16 @@ async fn a_redirect_is_not_followed() {
 async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
     let forever = Arc::new(Notify::new());
     let mut scene = Scene::new([Answer::Never(forever)]).await;
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     webhooks.put("erp", reminder(1, 7)).unwrap();
     webhooks.put("erp", reminder(2, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     let first = scene.next().await;
     // The receiver has the message, but the outbox doesn't know that, as after SIGKILL.
     drop(worker);
     drop(webhooks);
-    let webhooks = scene.webhooks().await;
-    let worker = start(&webhooks).await;
+    let webhooks = scene.webhooks();
+    let worker = start(&webhooks);
     let again = scene.next().await;
     assert_eq!(header(&first, "webhook-id"), header(&again, "webhook-id"));
     assert_eq!(first.1, again.1);
@@ -308,7 +322,7 @@ async fn a_message_is_sent_again_with_the_same_id_after_a_crash() {
 #[tokio::test]
 async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
     let scene = Scene::new([]).await;
-    let webhooks = scene.webhooks().await;
+    let webhooks = scene.webhooks();
     let outbox = webhooks.outbox();
     assert_eq!(outbox.delivered_up_to("erp").unwrap(), None);
     outbox.begin("erp", 3).unwrap();
@@ -327,7 +341,7 @@ async fn the_outbox_says_up_to_where_all_messages_were_delivered() {
 async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
     let mut scene = Scene::new([]).await;
     let config = WebhookConfig { events: vec!["reminder.*".to_owned()], ..scene.config() };
-    let webhooks = scene.webhooks_with(config).await;
+    let webhooks = scene.webhooks_with(config);
     let say = |id: &str, kind: &str| {
         let id = id.to_owned();
         let kind = kind.to_owned();
@@ -337,7 +351,7 @@ async fn an_announcement_goes_once_to_the_webhooks_that_want_it() {
     say("a", "reminder.approval-waits").unwrap();
     say("a", "reminder.approval-waits").unwrap();
     say("b", "transfer.confirmed").unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     assert_eq!(header(&scene.next().await, "webhook-id"), "msg_a");
     settled(&webhooks).await;
     assert_eq!(webhooks.outbox().list("erp", None, 0, 10).unwrap().len(), 1);
@@ -378,9 +392,9 @@ async fn a_private_address_is_refused_unless_it_is_configured() {
         attempts: 1,
         ..scene.config()
     };
-    let webhooks = scene.webhooks_with(config).await;
+    let webhooks = scene.webhooks_with(config);
     webhooks.put("erp", reminder(1, 7)).unwrap();
-    let worker = start(&webhooks).await;
+    let worker = start(&webhooks);
     settled(&webhooks).await;
     let listed = webhooks.outbox().list("erp", None, 0, 10).unwrap();
     let last = listed[0].last.clone().unwrap();
@@ -444,7 +458,7 @@ fn a_secret_is_one_or_two_lines_of_enough_bytes() {
 #[test]
 fn the_documented_events_and_their_fields_exist() {
     let read = |path: &str| {
-        std::fs::read_to_string(format!("{}/../{path}", env!("CARGO_MANIFEST_DIR"))).expect(path)
+        std::fs::read_to_string(format!("{}/../../{path}", env!("CARGO_MANIFEST_DIR"))).expect(path)
     };
     let document = read("docs/integrate/webhooks.md");
     let (_, table) = document.split_once("| event | fields | meaning |\n|---|---|---|\n").unwrap();

@@ -33,7 +33,7 @@ impl Secrets {
         Self::parse(text.expose()).ok_or_else(|| SecretError::Form(path.display().to_string()))
     }
 
-    pub(super) fn parse(text: &str) -> Option<Self> {
+    pub(crate) fn parse(text: &str) -> Option<Self> {
         let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
         let secrets: Option<Vec<_>> = lines
             .map(|line| {

@@ -26,16 +26,16 @@ const IDS: [&str; 11] = [
 
 /// A new message for the outbox.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct NewMessage {
+pub struct NewMessage {
     /// The header `webhook-id`. It never changes.
-    pub(super) id: String,
-    pub(super) kind: String,
+    pub(crate) id: String,
+    pub(crate) kind: String,
     /// The position of the event's entry. 0: the message isn't about an event.
-    pub(super) position: u64,
+    pub(crate) position: u64,
     /// Messages in the same lane are sent in order: those of a transfer, or of a stream.
-    pub(super) lane: String,
+    pub lane: String,
     /// JSON.
-    pub(super) body: String,
+    pub(crate) body: String,
 }
 
 /// A message that isn't about an event of the log.
@@ -58,8 +58,8 @@ fn ids(fields: &Map<String, Value>) -> Map<String, Value> {
 }
 
 impl NewMessage {
-    /// `proposed` contains the transfers that proposals are about.
-    pub(super) fn about(
+    /// Creates the message for an event. `proposed` contains the transfers that proposals are about.
+    pub fn about(
         log: Uuid,
         recorded_event: &RecordedEvent<'_>,
         proposed: &BTreeMap<ProposalId, TransferId>,
@@ -111,7 +111,7 @@ impl NewMessage {
 }
 
 impl Announcement {
-    pub(super) fn message(&self) -> NewMessage {
+    pub(crate) fn message(&self) -> NewMessage {
         let mut ids: Map<String, Value> =
             self.ids.iter().map(|(name, id)| (name.clone(), id.clone().into())).collect();
         if let Some(transfer) = self.transfer {

@@ -1,17 +1,18 @@
-//! Tells other systems what happens (Standard Webhooks). Messages contain ids and times. They contain amounts and people
-//! only if a webhook asks for payloads. One job writes a message for each event of the log into the outbox, a file, and
-//! another job sends them. So a receiver that is unavailable delays nothing else.
+//! Webhook delivery (Standard Webhooks), and the [`alarms`] that are reported through it.
+//!
+//! Messages are queued in a durable [`Outbox`] and sent by a background job, so an unavailable receiver delays nothing
+//! else. The custody server queues a message for each event of the log; observers only send alerts.
 
+pub mod alarms;
 mod delivery;
 mod endpoint;
-mod follower;
 mod message;
 mod outbox;
 mod secret;
 
 pub use delivery::Queue;
 pub use endpoint::{Endpoint, EndpointError, WebhookConfig};
-pub use message::Announcement;
+pub use message::{Announcement, NewMessage};
 pub use outbox::{Delivery, Message, Outbox, OutboxError, QueueStatus};
 pub use secret::{SecretError, Secrets};
 
@@ -20,12 +21,10 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
 };
 
-use strongroom_commands::{Bus, worker::Worker};
-use strongroom_projections::Projections;
-use strongroom_service::state::ServerState;
+use strongroom_worker::Worker;
 use tokio::sync::mpsc;
 
-use self::{delivery::Deliveries, follower::OutboxWriter, message::NewMessage};
+use self::delivery::Deliveries;
 
 /// Clones share the same webhooks.
 #[derive(Clone)]
@@ -34,7 +33,6 @@ pub struct Webhooks(Arc<WebhookParts>);
 struct WebhookParts {
     endpoints: Vec<Arc<Endpoint>>,
     outbox: Outbox,
-    state: ServerState,
     /// The webhooks for which this server knows what others have delivered, see [`Webhooks::ready`].
     ready: Mutex<BTreeSet<String>>,
     /// Runs a queue's next step at once. Set when the job starts.
@@ -42,17 +40,11 @@ struct WebhookParts {
 }
 
 impl Webhooks {
-    pub fn new(endpoints: Vec<Endpoint>, outbox: Outbox, state: ServerState) -> Self {
+    pub fn new(endpoints: Vec<Endpoint>, outbox: Outbox) -> Self {
         let endpoints = endpoints.into_iter().map(Arc::new).collect();
         let ready = Mutex::default();
         let deliveries = OnceLock::new();
-        Self(Arc::new(WebhookParts { endpoints, outbox, state, ready, deliveries }))
-    }
-
-    /// Starts the jobs that fill and empty the outbox.
-    pub fn start(&self, bus: &Bus, reports: &Projections, worker: &mut Worker) {
-        self.start_deliveries(worker);
-        worker.start(OutboxWriter::new(self.clone(), bus.clone(), reports.clone()));
+        Self(Arc::new(WebhookParts { endpoints, outbox, ready, deliveries }))
     }
 
     /// Starts only the job that empties the outbox, for a program that sends no events of the log. It has no standby that
@@ -62,7 +54,8 @@ impl Webhooks {
         self.start_deliveries(worker);
     }
 
-    fn start_deliveries(&self, worker: &mut Worker) {
+    /// Starts the job that empties the outbox. It sends nothing to a webhook before [`Self::mark_ready`].
+    pub fn start_deliveries(&self, worker: &mut Worker) {
         let job = Deliveries::new(self.clone(), worker.handle());
         // The job is started only once.
         let _ = self.0.deliveries.set(worker.start(job));
@@ -72,7 +65,8 @@ impl Webhooks {
         &self.0.endpoints
     }
 
-    pub(crate) fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
+    /// Returns the configured webhook with this name.
+    pub fn endpoint(&self, name: &str) -> Option<Arc<Endpoint>> {
         self.0.endpoints.iter().find(|endpoint| endpoint.name() == name).cloned()
     }
 
@@ -84,6 +78,11 @@ impl Webhooks {
     /// waits in this one's outbox.
     fn ready(&self) -> MutexGuard<'_, BTreeSet<String>> {
         self.0.ready.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Allows deliveries to a webhook, once the caller has dropped the messages that other servers have delivered.
+    pub fn mark_ready(&self, webhook: &str) {
+        self.ready().insert(webhook.to_owned());
     }
 
     /// Sends something that is no event of the log, such as a reminder. If it is announced twice with
@@ -112,7 +111,8 @@ impl Webhooks {
         Ok(resent)
     }
 
-    fn wake(&self, queue: Queue) {
+    /// Tells the delivery job that a queue has new messages.
+    pub fn wake(&self, queue: Queue) {
         // When the job starts, it finds all queues by itself.
         if let Some(deliveries) = self.0.deliveries.get() {
             let _ = deliveries.send(queue);

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
 
-use crate::access::TokenId;
+use strongroom_credentials::TokenId;
 
 /// Before an important request, people prove again who they are (step-up). The proof counts for so many
 /// seconds.

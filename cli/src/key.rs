@@ -8,8 +8,9 @@ use clap::Subcommand;
 use strongroom_domain::{Bytes, KeyId, SignerId, approval_key::ApprovalKey as EnrolledKey};
 use strongroom_secrets::read_new_passphrase;
 
-use crate::{KeyProofCommand, Say, UserConfigFile, approval_key::ApprovalKey, token_key::TokenKey};
+use crate::{KeyProofCommand, Say, UserConfigFile, token_key::TokenKey};
 use serde_json::{Value, json};
+use strongroom_credentials::approval_key::ApprovalKey;
 
 #[derive(Subcommand)]
 pub enum KeyCommand {

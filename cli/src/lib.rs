@@ -1,29 +1,13 @@
 //! The commands of `strongroom` that only talk to a running server, and the keys with which people sign. They use
 //! none of the server's code, so an approver who reviews what signs for them can stop here.
 //!
-//! # Example
-//!
-//! ```
-//! use strongroom_client::approval_key::ApprovalKey;
-//! use strongroom_secrets::Secret;
-//!
-//! # let folder = tempfile::tempdir()?;
-//! let directory = folder.path().join("key");
-//! let passphrase = Secret::new(b"correct horse battery staple".to_vec());
-//! ApprovalKey::create(&directory, &passphrase)?;
-//! let signature = ApprovalKey::open(&directory, &passphrase)?.sign("the text of a statement");
-//! assert_eq!(signature.0.len(), 64);
-//! # Ok::<(), anyhow::Error>(())
-//! ```
-//!
 //! # Where to start
 //!
 //! - [`ServerClient`]: sends requests.
 //! - [`Approve`]: shows a statement, and signs exactly this text.
-//! - [`UserConfig`]: names the server, and a key in a file ([`approval_key`]) or in a PKCS#11 token ([`token_key`]).
+//! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`token_key`]).
 //! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
 
-pub mod approval_key;
 mod approve;
 mod connection;
 mod cosigners;

@@ -12,11 +12,9 @@ use serde::Deserialize;
 use strongroom_domain::PersonId;
 use strongroom_secrets::{RefusedPin, read_secret, read_secret_text};
 
-use crate::{
-    OpenApprovalKey, ServerClient, approval_key::ApprovalKey, cant_read, token_key::TokenKey,
-    wait_for,
-};
+use crate::{OpenApprovalKey, ServerClient, cant_read, token_key::TokenKey, wait_for};
 use serde_json::{Value, json};
+use strongroom_credentials::approval_key::ApprovalKey;
 
 // The option of each command that talks to a server, or signs.
 #[derive(Args)]

@@ -18,7 +18,7 @@ use std::time::{Duration, Instant};
 
 use futures::{Stream, StreamExt as _};
 use serde_json::{Value, json};
-use strongroom_client::approval_key::ApprovalKey;
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Asset, FundsModel, Network};
 use tokio::sync::mpsc;
 use uuid::Uuid;

@@ -7,12 +7,11 @@ use std::{
 };
 
 use serde::{Deserialize, Serialize};
+use strongroom_credentials::SecretId;
 use strongroom_domain::{Digest, PersonId, Timestamp};
 use strongroom_service::state::{ServerState, StateError};
 use uuid::Uuid;
 use webauthn_rs::prelude::Passkey;
-
-use super::SecretId;
 
 /// How old the stored time of a session's last use can be, in seconds, because each write waits for a disk.
 const MAX_SEEN_AT_DELAY_S: u64 = 60;

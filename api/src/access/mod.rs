@@ -7,7 +7,6 @@
 mod credentials;
 mod network;
 mod nonce;
-mod secret_id;
 mod tokens;
 
 pub use credentials::{
@@ -15,8 +14,7 @@ pub use credentials::{
 };
 pub use network::{allows, network, network_of};
 pub use nonce::Nonces;
-pub use secret_id::{Invitation, Program, SecretId};
-pub use tokens::{Bounds, Grant, TokenError, TokenId, TokenParts, TokenText, Tokens, role_of};
+pub use tokens::{Bounds, Grant, TokenError, Tokens, role_of};
 
 #[cfg(test)]
 mod tests;

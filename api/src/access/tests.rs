@@ -2,13 +2,12 @@
 
 use std::collections::BTreeSet;
 
+use strongroom_credentials::TokenParts;
 use strongroom_domain::{PersonId, Timestamp, charter::Role};
 use strongroom_service::state::StateError;
 use uuid::Uuid;
 
-use super::{
-    Bounds, Credentials, Grant, IDLE_S, MAX_S, Method, People, TokenParts, Tokens, allows, network,
-};
+use super::{Bounds, Credentials, Grant, IDLE_S, MAX_S, Method, People, Tokens, allows, network};
 
 const NOW: Timestamp = Timestamp::from_micros(1_795_367_880_000_000);
 const PERSON: PersonId = PersonId(Uuid::from_u128(1));

@@ -2,17 +2,15 @@
 //! at once. The server finds a token by its id, and stores only the SHA-256 of its secret. So nobody can use a token with
 //! what the server has stored.
 
-use std::{collections::BTreeSet, fmt};
+use std::collections::BTreeSet;
 
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
+use strongroom_credentials::{TokenId, TokenParts, TokenText};
 use strongroom_domain::{ClientId, Digest, PersonId, Timestamp, charter::Role};
-use strongroom_secrets::SecretText;
 use strongroom_service::state::{LoadedValue, ServerState, StateError};
 use strongroom_store::Change;
 use subtle::ConstantTimeEq as _;
-
-use super::SecretId;
 
 const PREFIX: &str = "token/";
 
@@ -167,7 +165,7 @@ impl Tokens {
     pub async fn find(&self, presented: &TokenParts) -> Result<Option<Grant>, StateError> {
         let loaded = self.0.get::<StoredToken>(&key(&presented.id)).await?;
         let stored = loaded.map(|loaded| loaded.value).filter(|stored| {
-            let is_right: bool = presented.hash.0.ct_eq(&stored.hash.0).into();
+            let is_right: bool = presented.digest().0.ct_eq(&stored.hash.0).into();
             is_right && stored.record.revoked_at.is_none()
         });
         Ok(stored.map(|stored| stored.record.grant))
@@ -180,70 +178,4 @@ fn key(id: &TokenId) -> String {
 
 pub fn role_of(name: &str) -> Option<Role> {
     Role::ALL.into_iter().find(|role| role.name() == name)
-}
-
-/// Scanners for leaked secrets can find tokens by it.
-const TEXT_PREFIX: &str = "sr1";
-
-/// Not a secret.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct TokenId(String);
-
-/// A new token. It can't be printed by accident.
-pub struct TokenText(SecretText);
-
-/// A token that a caller sent.
-pub struct TokenParts {
-    pub id: TokenId,
-    hash: Digest,
-}
-
-impl TokenId {
-    pub fn as_str(&self) -> &str {
-        &self.0
-    }
-
-    /// Reads 16 hexadecimal digits in lower case.
-    pub fn parse(text: &str) -> Option<Self> {
-        let digit = |b: u8| b.is_ascii_digit() || (b'a'..=b'f').contains(&b);
-        (text.len() == 16 && text.bytes().all(digit)).then(|| Self(text.to_owned()))
-    }
-}
-
-impl fmt::Display for TokenId {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
-    }
-}
-
-impl TokenText {
-    /// Returns a new token, and the parts of it that the server stores.
-    pub fn generate() -> (Self, TokenParts) {
-        let id = TokenId(hex::encode(rand::random::<[u8; 8]>()));
-        let secret = SecretId::generate();
-        let text = SecretText::new(format!("{TEXT_PREFIX}_{id}_{}", secret.expose()));
-        (Self(text), TokenParts { id, hash: secret.hash() })
-    }
-
-    pub fn expose(&self) -> &str {
-        self.0.expose()
-    }
-}
-
-impl TokenParts {
-    /// `digest` is the SHA-256 of a secret that only the token's owner has.
-    pub const fn new(id: TokenId, digest: Digest) -> Self {
-        Self { id, hash: digest }
-    }
-
-    pub fn read(text: &str) -> Option<Self> {
-        let rest = text.strip_prefix(TEXT_PREFIX)?.strip_prefix('_')?;
-        let (id, secret) = rest.split_once('_')?;
-        Some(Self { id: TokenId::parse(id)?, hash: SecretId::read(secret)?.hash() })
-    }
-
-    /// The SHA-256 of the token's secret.
-    pub const fn digest(&self) -> Digest {
-        self.hash
-    }
 }

@@ -5,10 +5,11 @@ use std::{num::NonZeroU32, time::Duration};
 
 use governor::{DefaultKeyedRateLimiter, Quota, RateLimiter};
 use serde::Serialize;
+use strongroom_credentials::TokenId;
 use strongroom_domain::{Command, PersonId, proposal::Subject};
 
 use super::{Caller, Failure};
-use crate::{access::TokenId, caller::Credential, config::Limits};
+use crate::{caller::Credential, config::Limits};
 
 const DAY_S: u32 = 86_400;
 /// With more callers, idle ones are forgotten.

@@ -5,12 +5,12 @@
 
 use std::{collections::BTreeSet, fmt::Write as _};
 
+use strongroom_credentials::TokenId;
 use strongroom_domain::{ClientId, PersonId, Timestamp, charter::Role};
 use uuid::Uuid;
 
 use super::{Authorisation, Permission, Settings};
 use crate::{
-    access::TokenId,
     caller::{Caller, Credential, STEP_UP_S},
     failure::Failure,
     rest::operations::{TABLE, of_route, permissions},

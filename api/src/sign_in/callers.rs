@@ -5,14 +5,15 @@ use std::{net::IpAddr, sync::Arc};
 
 use axum::http::{HeaderMap, request};
 use ed25519_dalek::VerifyingKey;
+use strongroom_credentials::TokenParts;
 
 use super::{
     CurrentSession, SignIn,
     request_signature::{ClaimedSignature, SignableRequest},
     site::Cookie,
 };
+use crate::access::{Method, allows};
 use crate::{
-    access::{Method, TokenParts, allows},
     caller::{Caller, Credential},
     failure::Failure,
 };

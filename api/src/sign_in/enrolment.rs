@@ -3,6 +3,7 @@
 
 use std::net::IpAddr;
 
+use strongroom_credentials::Invitation;
 use strongroom_domain::{Digest, PersonId, Timestamp};
 use strongroom_service::state::StateError;
 use strongroom_store::Change;
@@ -14,10 +15,8 @@ use super::{
     entry::normalized_name,
     recovery_code,
 };
-use crate::{
-    access::{Account, Credentials, Invitation, Method, People, SignedIn},
-    failure::Failure,
-};
+use crate::access::{Account, Credentials, Method, People, SignedIn};
+use crate::failure::Failure;
 
 pub struct Enrolled {
     pub signed_in: SignedIn,

@@ -26,16 +26,13 @@ use std::{net::SocketAddr, sync::Arc};
 use hmac::{Hmac, Mac as _};
 use ipnet::IpNet;
 use sha2::Sha256;
+use strongroom_credentials::{Program, SecretId};
 use strongroom_domain::Timestamp;
 use strongroom_secrets::{Sealer, Secret};
 use strongroom_service::state::{ServerState, StateError};
 
-use crate::{
-    access::{Nonces, People, Program, SecretId, Session, Tokens},
-    caller::STEP_UP_S,
-    config::SignInConfig,
-    failure::Failure,
-};
+use crate::access::{Nonces, People, Session, Tokens};
+use crate::{caller::STEP_UP_S, config::SignInConfig, failure::Failure};
 
 /// Why people can't sign in. The server doesn't start.
 #[derive(Debug, thiserror::Error)]

@@ -210,11 +210,12 @@ mod tests {
     use uuid::Uuid;
 
     use super::*;
+    use crate::access::Account;
     use crate::{
-        access::{Account, Program},
         config::SignInConfig,
         sign_in::{CharterFacts, SignInParts},
     };
+    use strongroom_credentials::Program;
     use strongroom_service::state::StateError;
 
     #[tokio::test]

@@ -4,13 +4,12 @@
 use std::net::{IpAddr, SocketAddr};
 
 use axum::http::{HeaderMap, HeaderValue, header};
+use strongroom_credentials::{Program, SecretId};
 use strongroom_domain::PersonId;
 use webauthn_rs::{Webauthn, WebauthnBuilder, prelude::Url};
 
-use crate::{
-    access::{Program, SecretId, SignedIn},
-    failure::Failure,
-};
+use crate::access::SignedIn;
+use crate::failure::Failure;
 
 /// Shows that a request comes from the server's own pages.
 pub const CSRF_HEADER: &str = "x-csrf-token";

@@ -5,11 +5,11 @@ use std::{
     net::TcpListener,
 };
 
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{price::Quoted, statement};
 use strongroom_secrets::{Existing, Secret, write_durably};
 
 use super::*;
-use crate::approval_key::ApprovalKey;
 
 const PRICES: &str = r#"{"a/b": [0, {"usd": 1.1}], "text": "2.5e3", "time": 1700000000}"#;
 

@@ -99,7 +99,7 @@ export async function makeApprovalKey(name, existing) {
 }
 
 /// Makes the invitations to the custody server and to the compliance server, and the hash that the charter has for both.
-/// `api/src/access/secret_id.rs` reads them.
+/// `common/credentials/src/secret_id.rs` reads them.
 export async function makeInvitation() {
   const utf8 = (text) => new TextEncoder().encode(text);
   const sha256 = async (data) => hex(await crypto.subtle.digest("SHA-256", data));

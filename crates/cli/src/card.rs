@@ -10,11 +10,10 @@ use std::{
 use anyhow::{Result, bail};
 use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
-use strongroom_api::access::{Invitation, Program, SecretId, TokenText};
-use strongroom_client::{
-    Say, UserConfigFile,
+use strongroom_client::{Say, UserConfigFile, cant_write, parse_label};
+use strongroom_credentials::{
+    Invitation, Program, SecretId, TokenText,
     approval_key::{ApprovalKey, PublicKey},
-    cant_write, parse_label,
 };
 use strongroom_domain::{Digest, PersonId, charter::card_digits, policy::Label};
 use strongroom_secrets::{Existing, make_private_folder, read_new_passphrase, write_durably};

@@ -11,12 +11,13 @@ use clap::{Args, Subcommand};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use strongroom_api::{
-    access::{Bounds, Grant, TokenId, TokenParts, Tokens},
+    access::{Bounds, Grant, Tokens},
     config::Config,
     names::{self, Names},
 };
 use strongroom_client::{OpenApprovalKey, Say, UserConfigFile, cant_read, read_json, wait_for};
 use strongroom_commands::{Bus, Request};
+use strongroom_credentials::{TokenId, TokenParts};
 use strongroom_domain::{
     Actor, Bytes, Command, Digest, LogId, Refusal, Rule,
     approval_key::Evidence,

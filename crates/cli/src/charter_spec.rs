@@ -9,7 +9,8 @@ use std::{
 use anyhow::{Result, anyhow, bail, ensure};
 use serde::Deserialize;
 use strongroom_api::names::Names;
-use strongroom_client::{approval_key::ApprovalKey, read_json};
+use strongroom_client::read_json;
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{
     Bytes, Digest, LogId, PersonId, SignerId,
     approval_key::ApprovalKey as EnrolledKey,

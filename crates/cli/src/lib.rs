@@ -55,15 +55,13 @@ use anyhow::{Result, anyhow};
 use clap::{Args, Parser, Subcommand};
 use serde::Deserialize;
 use serde_json::json;
-use strongroom_api::{
-    access::{Invitation, Program},
-    names::{self, Contact, Contacts},
-};
+use strongroom_api::names::{self, Contact, Contacts};
 use strongroom_client::{
     Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, Say, SignerCommand,
     VisitCommand, WalletCommand, WithUserConfig, read_json, wait_for,
 };
 use strongroom_compliance::{ComplianceCommand, ObserveCommand};
+use strongroom_credentials::{Invitation, Program};
 use strongroom_domain::{PersonId, Refusal, policy::Label};
 use strongroom_secrets::{Existing, LogOutput, write_durably};
 use strongroom_store::OpenError;

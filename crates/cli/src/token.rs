@@ -8,10 +8,11 @@ use clap::{Args, Subcommand};
 use ipnet::IpNet;
 use serde_json::json;
 use strongroom_api::{
-    access::{Bounds, Grant, TokenId, Tokens, network, role_of},
+    access::{Bounds, Grant, Tokens, network, role_of},
     config::Config,
 };
 use strongroom_client::{Say, wait_for};
+use strongroom_credentials::TokenId;
 use strongroom_domain::{
     Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule, Timestamp,
     charter::{Charter, Role},

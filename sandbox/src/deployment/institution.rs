@@ -11,7 +11,7 @@ use std::{
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_client::approval_key::ApprovalKey;
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::Network;
 use strongroom_secrets::{Existing, read_secret, write_durably};
 use strongroom_server::data_directory::DataDirectory;

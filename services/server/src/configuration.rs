@@ -4,10 +4,10 @@
 use std::{collections::BTreeSet, fs::File};
 
 use strongroom_api::{
-    access::Program,
     config::Config,
     sign_in::{SignIn, SignInError},
 };
+use strongroom_credentials::Program;
 use strongroom_projections::evidence::read_controls;
 use strongroom_rpc::NodeConfigError;
 use strongroom_secrets::read_secret;

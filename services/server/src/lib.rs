@@ -46,7 +46,6 @@ pub use monitor::Monitor;
 use std::{net::SocketAddr, pin::pin, sync::Arc};
 
 use strongroom_api::{
-    access::Program,
     application::{Application, ApplicationParts},
     authorisation::{Authorisation, Settings},
     config::Config,
@@ -58,6 +57,7 @@ use strongroom_commands::{
     deadlines::Deadlines,
     worker::{Wakeup, Worker},
 };
+use strongroom_credentials::Program;
 use strongroom_projections::Projections;
 use strongroom_secrets::{Sealer, hardening, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};

@@ -3,7 +3,6 @@
 
 use serde_json::{Value, json};
 use strongroom_api::{
-    access::TokenId,
     authorisation::{Authorisation, Settings},
     caller::{Caller, Credential},
     rest::{
@@ -11,6 +10,7 @@ use strongroom_api::{
         operations::{TABLE, of_route, permissions},
     },
 };
+use strongroom_credentials::TokenId;
 use strongroom_domain::{Timestamp, charter::Role};
 
 use crate::house::{House, PEOPLE};

@@ -13,7 +13,6 @@ use base64::{Engine as _, engine::general_purpose::STANDARD};
 use ed25519_dalek::{Signer as _, SigningKey};
 use serde_json::{Value, json};
 use strongroom_api::{
-    access::Program,
     config::{Limits, SignInConfig},
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
@@ -26,6 +25,7 @@ use strongroom_compliance::{
     private::{Kind, Person, Record},
     travel::Holder,
 };
+use strongroom_credentials::Program;
 use strongroom_domain::{
     AccountId, Bytes, ClientId, Command, Digest, PersonId, SubjectId, Timestamp,
     charter::{Machine, PeopleChange, Role},

@@ -5,7 +5,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use anyhow::{Result, anyhow, ensure};
-use strongroom_client::approval_key::ApprovalKey;
+use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
 use strongroom_rpc::{ChainNode, NodeConfig};
 use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};

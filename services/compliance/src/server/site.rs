@@ -5,12 +5,12 @@ use std::{net::SocketAddr, sync::Arc};
 use ipnet::IpNet;
 use serde::Deserialize;
 use strongroom_api::{
-    access::Program,
     config::{Limits, SignInConfig},
     connections::Serving,
     rest::{Entrance, RateLimits},
     sign_in::{CharterFacts, SignIn, SignInParts},
 };
+use strongroom_credentials::Program;
 use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
 use strongroom_service::{clock, state::ServerState};
 use tokio::{net::TcpListener, sync::watch};

@@ -11,11 +11,9 @@ use std::{
 };
 
 use ed25519_dalek::Signer as _;
-use strongroom_api::{
-    access::{Invitation, Program},
-    sign_in::Clock,
-};
+use strongroom_api::sign_in::Clock;
 use strongroom_commands::{Bus, Request};
+use strongroom_credentials::{Invitation, Program};
 use strongroom_domain::{
     Actor, Bytes, Command, ProposalId, Timestamp,
     approval_key::Evidence,

@@ -1,7 +1,7 @@
 //! Invitations: what they allow, and that none works after it has enrolled a passkey.
 
 use serde_json::{Value, json};
-use strongroom_api::access::{Invitation, Program};
+use strongroom_credentials::{Invitation, Program};
 
 use crate::{
     house::{Browser, House, TestClock, say},

@@ -9,8 +9,6 @@ use serde::{Deserialize, Serialize};
 use strongroom_domain::Bytes;
 use strongroom_secrets::{Existing, Sealer, Secret, write_durably};
 
-use crate::read_json;
-
 const KEY: &str = "approval-key.sealed";
 /// What the sealed file is for, so that no other file can take its place.
 const CONTEXT: &str = "strongroom/approval-key/v1";
@@ -53,7 +51,9 @@ impl ApprovalKey {
     }
 
     pub fn public(directory: &Path) -> Result<PublicKey> {
-        read_json(&directory.join(PUBLIC))
+        let path = directory.join(PUBLIC);
+        let read = || anyhow::Ok(serde_json::from_slice(&std::fs::read(&path)?)?);
+        read().map_err(|error| anyhow!("can't read {}: {error}", path.display()))
     }
 
     pub fn public_key(&self) -> Bytes {

@@ -3,6 +3,7 @@
 
 use std::num::NonZeroU32;
 
+use strongroom_chains::PolicyAddressError;
 use strongroom_commands::CommandError;
 use strongroom_domain::{ProposalId, Refusal, TransferId};
 use strongroom_projections::{Behind, QueryError};
@@ -112,6 +113,15 @@ impl From<QueryError> for Failure {
 impl From<Behind> for Failure {
     fn from(behind: Behind) -> Self {
         Self::Unavailable(behind.to_string())
+    }
+}
+
+impl From<PolicyAddressError> for Failure {
+    fn from(error: PolicyAddressError) -> Self {
+        match error {
+            PolicyAddressError::Invalid(reason) => Self::Address(reason),
+            PolicyAddressError::Refused(refusal) => Self::Refused(refusal),
+        }
     }
 }
 

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use askama::Template;
 use serde::Deserialize;
 use serde_json::{Value, json};
-use strongroom_api::{application::RequestTransaction, failure::Failure, rest::Problem};
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_api_types::RequestTransaction;
 use strongroom_domain::{
     Amount, Asset, ClientId, Date, Network, PersonId,
     call::{Call, CallParameter, Function},

@@ -5,7 +5,8 @@
 use askama::Template;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use strongroom_api::{application::canonicalise, failure::Failure, rest::Problem};
+use strongroom_api::{failure::Failure, rest::Problem};
+use strongroom_chains::canonicalise;
 use strongroom_domain::{
     Address, Network,
     charter::CharterInForce,
@@ -160,7 +161,7 @@ fn edited(charter: &CharterInForce, policy: &Policy, edit: &PolicyEdit) -> Resul
                 label,
                 calls: Vec::new(),
             });
-            canonicalise(&mut next)?;
+            canonicalise(&mut next).map_err(Failure::from)?;
         }
         PolicyEdit::RemoveDestination { network, remove } => {
             next.destinations

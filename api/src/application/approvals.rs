@@ -17,7 +17,7 @@ use utoipa::{IntoParams, ToSchema};
 use super::{
     Application, Call, Caller, Failure, IdempotentRequest, Operation, answered,
     operation::{get, get_with_query, post, post_without_body},
-    proposals::{MAX_POLICY_BYTES, canonicalise},
+    proposals::MAX_POLICY_BYTES,
     views,
 };
 use crate::{
@@ -430,7 +430,7 @@ impl Application {
         call: Call<TightenPolicy>,
     ) -> Result<views::PolicyTightened, Failure> {
         let TightenPolicy { mut policy } = call.request;
-        canonicalise(&mut policy)?;
+        strongroom_chains::canonicalise(&mut policy)?;
         let response = json!({ "version": policy.version });
         let command = Command::TightenPolicy { policy, person: call.caller.person };
         self.answer(&call.caller, call.once, command, response).await

@@ -1,25 +1,11 @@
 //! Completes the call that a request names, with the function's whole text from the allowlist.
 
-use serde::Deserialize;
 use std::collections::BTreeMap;
+use strongroom_api_types::RequestedCall;
 use strongroom_domain::{
     Address, Asset, Refusal, Rule, State,
     call::{Call, Function, ValueType},
 };
-use utoipa::ToSchema;
-
-/// A function of the contract at `destination`.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RequestedCall {
-    /// The function's name. If the allowlist has several with this name for the asset, or if programs approve: its
-    /// whole text.
-    #[schema(example = "exactInputSingle")]
-    pub function: String,
-    /// The values of its placeholders, by name, except `amount`, `token` and `wallet`. Amounts are in base units.
-    #[serde(default)]
-    pub values: BTreeMap<String, String>,
-}
 
 /// Returns the call of a request. One that names no function calls `receive()` if it pays native coins to a contract
 /// that has it. Otherwise it is a plain payment.

@@ -29,7 +29,6 @@ mod wallets;
 mod webhooks;
 
 pub use approvals::PasskeyToUse;
-pub use calls::RequestedCall;
 pub use contacts::ContactView;
 pub(crate) use cosigners::MAX_PSBT_BYTES;
 pub use details::{Added, COSIGNERS, Detail, columns, key_column, transfer_streams};
@@ -38,12 +37,11 @@ pub use metrics::Metrics;
 pub use once::IdempotentRequest;
 pub(crate) use operation::read_json;
 pub use operation::{Call, Operation};
-pub use proposals::{OpenProposal, canonicalise, proposal_kinds};
+pub use proposals::proposal_kinds;
 pub use reads::Paging;
 pub use search::LookFor;
 pub(crate) use search::as_written;
 pub use statements::AccountStatement;
-pub use transfers::RequestTransaction;
 
 use std::{
     ops::Deref,

@@ -1,8 +1,9 @@
 //! Opens proposals: questions that a quorum decides. Each kind has a permission of its own, such as `propose-unfreeze`.
 
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::de::DeserializeOwned;
 use serde_json::json;
-use strongroom_chains::parse_address;
+use strongroom_api_types::OpenProposal;
+use strongroom_chains::{canonicalise, parse_address};
 use strongroom_commands::moves::suggested_total;
 use strongroom_domain::{
     AccountId, Command, DepositId, Digest, Network, ProposalId, Refusal, Rule, State,
@@ -13,7 +14,6 @@ use strongroom_domain::{
     proposal::{ProposalKind, Subject},
 };
 use strongroom_eventlog::PAYLOAD_LIMIT;
-use utoipa::ToSchema;
 
 use super::{
     Application, Call, Caller, Failure, IdempotentRequest, Operation,
@@ -51,19 +51,6 @@ const WITH_OWN_ROUTES: [&str; 5] =
 /// The kinds that [`Application::open_proposal`] opens.
 pub fn proposal_kinds() -> impl Iterator<Item = &'static ProposalKind> {
     Subject::KINDS.iter().filter(|kind| !WITH_OWN_ROUTES.contains(&kind.name))
-}
-
-/// The question, and how long people can answer it.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct OpenProposal {
-    /// What the quorum should decide, as the log will contain it. Addresses can have their usual form. If a rotation's
-    /// `fee_total` is 0, the server suggests one: twice what today's funds need if each transaction costs `fee_cap`.
-    /// The server also fills in the `content` of `confirm-on-chain`.
-    #[schema(value_type = Object)]
-    pub subject: Subject,
-    /// How many seconds people have to answer. Default: the longest time that the policy allows.
-    pub expires_in_s: Option<u64>,
 }
 
 fn permission_name(body: &[u8]) -> Result<String, Failure> {
@@ -169,28 +156,4 @@ impl Application {
         }
         Ok(())
     }
-}
-
-/// Converts the policy's addresses and tokens to the form that the log uses.
-pub fn canonicalise(policy: &mut Policy) -> Result<(), Failure> {
-    for destination in &mut policy.destinations {
-        let address = strongroom_chains::parse_listed_address(
-            destination.network,
-            destination.address.as_str(),
-        );
-        destination.address =
-            address.map_err(|error| Failure::Address(format!("{}: {error}", destination.label)))?;
-        for function in &destination.calls {
-            strongroom_chains::planner(destination.network)
-                .and_then(|planner| planner.check_function(destination.network, function))
-                .map_err(|error| {
-                    Refusal::new(Rule::PolicyInvalid, format!("{}: {error}", destination.label))
-                })?;
-        }
-    }
-    for (asset, token) in &mut policy.tokens.0 {
-        let id = strongroom_chains::parse_token(asset.network(), &token.id);
-        token.id = id.map_err(|error| Failure::Address(format!("{asset}: {error}")))?;
-    }
-    Ok(())
 }

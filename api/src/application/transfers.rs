@@ -3,16 +3,16 @@
 
 use serde::Deserialize;
 use serde_json::json;
+use strongroom_api_types::RequestTransaction;
 use strongroom_commands::{
     Outcome, recorded,
     transfer::{FeeEstimate, check_payment, default_fee_cap, pays_contract},
 };
 use strongroom_domain::{
-    AccountId, AddressPath, Amount, Asset, Command, Date, Event, Intent, PersonId, ProposalId,
-    Refusal, Rule, State, Stream, TransferId, WalletId,
+    AccountId, AddressPath, Amount, Command, Event, Intent, PersonId, ProposalId, Refusal, Rule,
+    State, Stream, TransferId,
     charter::Role,
     decide,
-    policy::Label,
     proposal::{Abandon, ForeignTransaction, RaiseFeeCap},
     transfer::TransferEvent,
     wallet::OutPoint,
@@ -22,8 +22,7 @@ use strongroom_store::Position;
 use utoipa::ToSchema;
 
 use super::{
-    Application, Call, Caller, Failure, Operation, answered,
-    calls::{self, RequestedCall},
+    Application, Call, Caller, Failure, Operation, answered, calls,
     operation::{post, post_without_body},
     views,
 };
@@ -96,51 +95,6 @@ pub(super) fn operations() -> Vec<Operation> {
         .of_one_client()
         .under_load(Load::NeverRefused),
     ]
-}
-
-/// The transfer to request.
-#[derive(Clone, Debug, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-pub struct RequestTransaction {
-    /// The order's number in your system, in 1 to 200 characters. The log keeps it for ever, so it must not name a
-    /// person. An account can use it only once with the same `ordered`.
-    #[schema(value_type = Option<String>, example = "payout-4711")]
-    pub reference: Option<Label>,
-    /// The day of the order in UTC, at most five days ago. Send it together with `reference`.
-    #[schema(value_type = Option<String>, example = "2026-12-21")]
-    pub ordered: Option<Date>,
-    /// The account that pays.
-    #[schema(value_type = uuid::Uuid)]
-    pub account: AccountId,
-    /// The wallet that pays.
-    #[schema(value_type = uuid::Uuid)]
-    pub wallet: WalletId,
-    /// What is paid: a network and a currency on it.
-    #[schema(value_type = String, example = "litecoin-regtest/ltc")]
-    pub asset: Asset,
-    /// How much is paid, in the asset's smallest unit.
-    #[schema(value_type = String, example = "50000000")]
-    pub amount: Amount,
-    /// Whether the network's fee comes out of `amount`, for example to pay out a whole balance. Default: the
-    /// fee is added to it. On EVM networks, what the network doesn't take of the fee stays in the account.
-    #[serde(default)]
-    pub includes_fee: bool,
-    /// The address that is paid, or the payee's invoice on Lightning.
-    pub destination: String,
-    /// Calls a contract, which may take `amount` of `asset`. For a function that takes nothing, name 0 of the network's
-    /// own currency.
-    pub call: Option<RequestedCall>,
-    /// The most that the network may take for the transfer, in the network's own currency. Default: three times the
-    /// estimated fee, and with UTXOs at least a quarter of what the policy allows. Without an estimate: all of that. It
-    /// is lowered to what the account has, and to the policy's limit.
-    #[schema(value_type = Option<String>, example = "10000")]
-    pub fee_cap: Option<Amount>,
-    /// The account that pays the network's fee. Default: `account`, or for a token, the account that the policy
-    /// names under `upkeep`. If it names none, and for a call: the account to which deposits at the wallet's address belong.
-    #[schema(value_type = Option<uuid::Uuid>)]
-    pub fees_from: Option<AccountId>,
-    /// How many seconds people have to answer. Default: the longest time that the policy allows.
-    pub expires_in_s: Option<u64>,
 }
 
 impl Application {

@@ -22,7 +22,7 @@ use futures::{
     stream::FuturesUnordered,
 };
 use serde_json::{Value, json};
-use strongroom_api::application::{OpenProposal, RequestTransaction, RequestedCall};
+use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
 use strongroom_chains::{Payable, payable};
 use strongroom_client::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient};
 use strongroom_domain::{

@@ -12,7 +12,7 @@ use std::fmt::Display;
 
 use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
-use strongroom_api::application::canonicalise;
+use strongroom_chains::canonicalise;
 use strongroom_domain::{
     AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
     call::Function,

@@ -60,7 +60,7 @@ use strongroom_client::{
     Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, Say, SignerCommand,
     VisitCommand, WalletCommand, WithUserConfig, read_json, wait_for,
 };
-use strongroom_compliance::{ComplianceCommand, ObserveCommand};
+use strongroom_compliance::ComplianceCommand;
 use strongroom_credentials::{Invitation, Program};
 use strongroom_domain::{PersonId, Refusal, policy::Label};
 use strongroom_secrets::{Existing, LogOutput, write_durably};
@@ -136,8 +136,6 @@ enum Command {
     Approve(Approve),
     /// Run the compliance server, and import sanctions lists.
     Compliance(ComplianceCommand),
-    /// Compare the log with chain nodes of your own, and sign what is true, until SIGTERM or SIGINT.
-    Observe(ObserveCommand),
     /// Run the server until SIGTERM or SIGINT.
     Serve(ServerConfigFile),
     /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
@@ -193,7 +191,6 @@ impl Command {
             Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
             Self::Approve(approve) => approve.run(say),
             Self::Compliance(compliance) => compliance.run(say),
-            Self::Observe(observe) => observe.run(),
             Self::Demo(demo) => demo.run(),
             Self::Serve(config) => serve(&config),
         }

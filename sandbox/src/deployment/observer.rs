@@ -1,4 +1,4 @@
-//! The observer of a deployment: `strongroom observe`, with a machine of its own. Unlike a real one, it asks the same
+//! The observer of a deployment: `strongroom-observer`, with a machine of its own. Unlike a real one, it asks the same
 //! nodes as the server.
 
 use std::path::{Path, PathBuf};
@@ -24,8 +24,8 @@ pub struct ObserverProcess {
     /// The folder with the configuration, the program's output, and its copy of the log.
     folder: PathBuf,
     programs: Programs,
-    /// The command of `strongroom` that runs it.
-    subcommand: &'static [&'static str],
+    /// Whether a compliance server runs it.
+    is_embedded: bool,
     process: Option<Process>,
 }
 
@@ -33,7 +33,7 @@ impl ObserverProcess {
     /// The observer whose folder is in `root`.
     fn open(programs: &Programs, root: &Path) -> Self {
         let folder = root.join("observer");
-        Self { folder, programs: programs.clone(), subcommand: &["observe"], process: None }
+        Self { folder, programs: programs.clone(), is_embedded: false, process: None }
     }
 
     /// The configuration file, which each start reads.
@@ -66,7 +66,7 @@ impl ObserverProcess {
 
     /// From its next start on, a compliance server runs the observer, with the same configuration.
     pub fn move_into_compliance_server(&mut self) {
-        self.subcommand = &["compliance", "serve"];
+        self.is_embedded = true;
         self.add(&format!("\n[pages]\nlisten = \"127.0.0.1:{}\"\n", free_port()));
     }
 
@@ -85,8 +85,12 @@ impl ObserverProcess {
 
     fn spawn(&self, is_ready: impl Fn() -> bool) -> Process {
         assert!(!self.is_running(), "the observer runs already");
-        let mut command = self.programs.server();
-        command.args(self.subcommand).arg("--config").arg(self.config());
+        let mut command = self.programs.observer();
+        if self.is_embedded {
+            command = self.programs.server();
+            command.args(["compliance", "serve"]);
+        }
+        command.arg("--config").arg(self.config());
         Process::start(command, &self.folder, is_ready)
     }
 
@@ -101,7 +105,8 @@ impl ObserverProcess {
 
     /// Returns what the program has printed since its first start.
     pub fn output(&self) -> String {
-        std::fs::read_to_string(self.folder.join("strongroom.log")).unwrap_or_default()
+        let logs = ["strongroom-observer.log", "strongroom.log"];
+        logs.map(|log| std::fs::read_to_string(self.folder.join(log)).unwrap_or_default()).concat()
     }
 }
 

@@ -1,172 +1,43 @@
-//! What this server knows of the institution's custody, and what it can have recorded there. It reads the log
-//! from the custody server, and verifies every entry itself.
+//! The screening results and other decisions that the compliance server records in the log.
 //!
 //! Compliance officers decide about a sample of payments in which no check has found anything. If they stop a payment
 //! because of a case, it looks like one of those ([`Custody::review`]).
 
 use crate::{
-    copy::LogCopy,
     payment::is_open,
     reviews::{Reviews, first_open},
     travel::Ids,
 };
-use futures::{FutureExt as _, future::BoxFuture};
-use serde_json::{Value, json};
-use std::{
-    collections::BTreeMap,
-    ops::Deref,
-    path::{Path, PathBuf},
-    sync::{
-        Arc,
-        atomic::{AtomicBool, Ordering},
-    },
-    thread,
-    time::{Duration, SystemTime},
-};
+use futures::future::BoxFuture;
+use serde_json::json;
+use std::{ops::Deref, path::Path, sync::Arc};
 use strongroom_domain::{
-    Bytes, ClearanceStatus, ClientId, Digest, LogId, Network, PersonId, State, Stream, Timestamp,
-    charter::Signed,
+    ClearanceStatus, ClientId, Digest, Timestamp,
     clearance::{About, Answered, Author, Check, Party, Verdict},
     clearance_status,
     clients::{self, ClientStatus, ClientStatusSet},
     lists::ListRead,
-    newest_answer,
-    observation::{ChainFact, Observation},
-    statement, subjects,
+    newest_answer, statement, subjects,
 };
-use strongroom_follower::{AskError, Client, Follower, Identity, PAGE, Sign, VerifiedLog};
+use strongroom_observer::CustodyConnection;
 use strongroom_replay::Finding;
-use strongroom_rpc::ReadState;
 use strongroom_worker::{Log, StepError, Wake};
-use tokio::{
-    sync::{broadcast, watch},
-    time::timeout,
-};
-use uuid::Uuid;
 
 /// How long an answer counts, in seconds. Jobs give it again before a transfer is signed later.
 pub(crate) const ANSWER_VALIDITY_S: u64 = 86_400;
-/// How often [`Custody::catch_up`] looks whether the whole log was read.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
-const NOBODY_FOLLOWS: &str = "nobody follows the log, because of a bug";
-/// How long the custody server has to show an entry that it says is in the log.
-const ENTRY_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Where the custody server is, and who this server is in the charter.
-pub struct Settings {
-    /// The folder of the copy of the log.
-    pub data: PathBuf,
-    /// The origin in the custody server's configuration.
-    pub server: String,
-    /// The hash of the log's first entry.
-    pub genesis: Digest,
-    /// A machine with the role compliance or observer.
-    pub machine: PersonId,
-    /// Signs with that machine's key.
-    pub sign: Sign,
-}
-
-/// Verifies the copy of the log, which can take minutes, and returns its state. For commands.
-pub(crate) fn read_copy(data: &Path, genesis: Digest) -> Result<VerifiedLog, Finding> {
-    Ok(Follower::open(LogCopy::open(data)?, genesis)?.verified_log())
-}
-
-/// The verified log, and requests to the custody server.
-///
-/// `dyn` hides the parts from the compiler, which otherwise looks at all of them for each route.
+/// A [`CustodyConnection`] that can also record compliance decisions. Clones share it.
 #[derive(Clone)]
-pub struct Custody(Arc<dyn Deref<Target = CustodyParts> + Send + Sync>);
-
-struct CustodyParts {
-    log: VerifiedLog,
-    client: Client,
-    machine: PersonId,
-    sign: Sign,
-    reviews: Reviews,
-    streams: broadcast::Sender<Stream>,
-    /// Whether the whole log was read since the start.
-    is_complete: Arc<AtomicBool>,
-    /// Why the log can't be followed any more.
-    stopped: watch::Receiver<Option<String>>,
+pub struct Custody {
+    connection: CustodyConnection,
+    reviews: Arc<Reviews>,
 }
 
 impl Custody {
-    /// Verifies the copy that is here, which can take minutes, and then follows the custody server.
-    pub fn open(settings: Settings) -> Result<Self, Finding> {
-        let Settings { data, server, genesis, machine, sign } = settings;
-        let copy = LogCopy::open(&data)?;
-        let streams = copy.streams.clone();
-        let is_complete = Arc::clone(&copy.is_complete);
-        let mut follower = Follower::open(copy, genesis)?;
-        // Each runtime needs connections of its own.
-        let new_client = || {
-            let identity = Identity::Machine { id: machine, sign: Arc::clone(&sign) };
-            Client::new(&server, identity).map_err(Finding::unreadable)
-        };
-        let log = follower.verified_log();
-        let client = new_client()?;
-        let feed = new_client()?;
-        let ids = Ids::open(&data).map_err(Finding::unreadable)?;
-        let reviews = Reviews::new(&data, ids);
-        let (stop, stopped) = watch::channel(None);
-        let follow = move || {
-            let note = |reason: &str| tracing::warn!(reason, "the log can't be read now");
-            let finding = follower.follow(&feed, note);
-            stop.send_replace(Some(format!("the log is wrong: {finding}")));
-        };
-        let following = thread::Builder::new().name("follow".to_owned()).spawn(follow);
-        following.map_err(Finding::unreadable)?;
-        let parts =
-            CustodyParts { log, client, machine, sign, reviews, streams, is_complete, stopped };
-        Ok(Self(Arc::new(Box::new(parts))))
-    }
-
-    /// Waits until the whole log was read. Before that, a copy that was restored from a backup doesn't say what was
-    /// erased since. Blocks.
-    pub fn catch_up(&self) -> Result<(), Finding> {
-        while !self.0.is_complete.load(Ordering::Acquire) {
-            // There is no reason if the thread that follows the log has panicked.
-            let is_gone = self.0.stopped.has_changed().is_err();
-            let reason = self.0.stopped.borrow().clone();
-            let reason = reason.or_else(|| is_gone.then(|| NOBODY_FOLLOWS.to_owned()));
-            if let Some(reason) = reason {
-                return Err(Finding::unreadable(reason));
-            }
-            thread::sleep(POLL_INTERVAL);
-        }
-        Ok(())
-    }
-
-    /// The log as far as it was verified.
-    pub fn log(&self) -> VerifiedLog {
-        self.0.log.clone()
-    }
-
-    /// Reads the state after the newest entry that was verified.
-    pub fn read<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        self.0.log.read(read)
-    }
-
-    /// Waits until the state meets a condition.
-    pub(crate) async fn until(&self, condition: impl Fn(&State) -> bool + Send + Sync) {
-        let mut streams = self.0.streams.subscribe();
-        while !self.read(&condition) {
-            // Being late is no error here.
-            drop(streams.recv().await);
-        }
-    }
-
-    /// Waits until the copy has every entry that the custody server has now. The caller must limit the time.
-    pub(crate) async fn refresh(&self) -> Result<(), AskError> {
-        loop {
-            let before = self.read(|state| state.head.position.get());
-            let missing = self.0.client.entries(before, 0).await?.len();
-            let newest = before.saturating_add(missing as u64);
-            self.until(|state| state.head.position.get() >= newest).await;
-            if missing < PAGE {
-                return Ok(());
-            }
-        }
+    /// Opens the pending reviews in the data directory. Fails if their files can't be read or created.
+    pub fn open(connection: CustodyConnection, data: &Path) -> Result<Self, Finding> {
+        let ids = Ids::open(data).map_err(Finding::unreadable)?;
+        Ok(Self { connection, reviews: Arc::new(Reviews::new(data, ids)) })
     }
 
     /// Returns the answer that this server may give after a check: it waits for people if the payment is in the sample
@@ -180,7 +51,7 @@ impl Custody {
         if answer != Verdict::Clear {
             return Ok(answer);
         }
-        let is_reviewed = self.0.reviews.is_added_or_sampled(&self.0.log, about, check)?;
+        let is_reviewed = self.reviews.is_added_or_sampled(&self.log(), about, check)?;
         Ok(if is_reviewed { Verdict::Waiting(Party::People) } else { answer })
     }
 
@@ -198,7 +69,7 @@ impl Custody {
             return Err(StepError::Failed(reason.to_owned()));
         };
         // From now on, `apply_reviews` lets the check wait for officers instead of clearing the payment.
-        self.0.reviews.add(&about, &check)?;
+        self.reviews.add(&about, &check)?;
         let now = self.now();
         let (is_clear, record) = self.read(|state| {
             let is_clear = match clearance_status(state, &about, now) {
@@ -269,109 +140,26 @@ impl Custody {
         let body = json!({ "client": client, "status": set.status, "signed": signed });
         self.record("/api/v1/client-statuses", &body).await
     }
-
-    /// This program's id in the charter.
-    pub(crate) fn machine(&self) -> PersonId {
-        self.0.machine
-    }
-
-    /// Signs that our own nodes show these facts, and has it recorded. Each comes with the hash of what the log said
-    /// about it when it was compared with the chain.
-    pub(crate) async fn observe(
-        &self,
-        contents: &BTreeMap<ChainFact, Digest>,
-    ) -> Result<(), StepError> {
-        let (log, unsigned) = self.unsigned()?;
-        let signed = self.sign(&unsigned, &statement::observation(log, &unsigned, contents))?;
-        let observation = Observation { facts: contents.keys().copied().collect(), signed };
-        self.record("/api/v1/observations", &json!({ "observation": observation })).await
-    }
-
-    /// Asks the custody server to read a block again, because the log lacks a deposit in it.
-    pub(crate) async fn report_unread(
-        &self,
-        network: Network,
-        height: u64,
-    ) -> Result<(), AskError> {
-        let body = json!({ "network": network, "height": height });
-        let key = Uuid::now_v7().to_string();
-        self.0.client.post("/api/v1/unread-blocks", &key, &body).await.map(drop)
-    }
-
-    /// Returns the log's id, and who signs when. The signature is still missing.
-    pub(crate) fn unsigned(&self) -> Result<(LogId, Signed), StepError> {
-        let log = self.read(|state| state.charter.in_force().map(|charter| charter.log));
-        let log = log.map_err(|refusal| StepError::Unavailable(refusal.to_string()))?;
-        let machine = self.0.machine;
-        let at = self.now();
-        Ok((log, Signed { machine, at, signature: Bytes::default() }))
-    }
-
-    fn sign(&self, unsigned: &Signed, text: &str) -> Result<Signed, StepError> {
-        let signature = (self.0.sign)(text).map_err(StepError::Unavailable)?;
-        Ok(Signed { signature, ..*unsigned })
-    }
-
-    /// Reads a report of the custody server. Nothing proves what it says.
-    pub(crate) async fn report(&self, path: &str) -> Result<Value, AskError> {
-        self.0.client.get(path).await
-    }
-
-    async fn record(&self, path: &str, body: &Value) -> Result<(), StepError> {
-        self.submit(path, body).await.map(drop)
-    }
-
-    /// Sends a request. Returns the response once the entry is in the log here, so that the next step sees it.
-    pub(crate) async fn submit(&self, path: &str, body: &Value) -> Result<Value, StepError> {
-        let before = self.read(|state| state.head.position.get());
-        let response = self.0.client.post(path, &Uuid::now_v7().to_string(), body).await;
-        let response = response.map_err(|error| match error {
-            AskError::Unavailable(reason) => StepError::Unavailable(reason),
-            AskError::Refused(reason) => StepError::Failed(reason),
-        })?;
-        // There is no position if the log has this already. That counts as an error below, so that the job pauses.
-        let position = response.get("position").and_then(Value::as_u64).unwrap_or_default();
-        let is_here = self.until(|state| state.head.position.get() >= position);
-        // Otherwise a server that hides entries would let jobs repeat their steps without a pause.
-        if position <= before || timeout(ENTRY_TIMEOUT, is_here).await.is_err() {
-            let reason = "the custody server doesn't show the entry that it should have added";
-            return Err(StepError::Unavailable(reason.to_owned()));
-        }
-        Ok(response)
-    }
 }
 
-impl ReadState for Custody {
-    fn read_state<T>(&self, read: impl FnOnce(&State) -> T) -> T {
-        self.read(read)
+impl Deref for Custody {
+    type Target = CustodyConnection;
+
+    fn deref(&self) -> &CustodyConnection {
+        &self.connection
     }
 }
 
 impl Log for Custody {
     fn now(&self) -> Timestamp {
-        SystemTime::now().into()
+        self.connection.now()
     }
 
-    /// Requests return once their entries are here.
     fn durable(&self) -> BoxFuture<'_, ()> {
-        std::future::ready(()).boxed()
+        self.connection.durable()
     }
 
     fn follow(&self, wake: Wake) -> BoxFuture<'static, String> {
-        let mut streams = self.0.streams.subscribe();
-        let mut stopped = self.0.stopped.clone();
-        let follow = async move {
-            loop {
-                tokio::select! {
-                    // Jobs that miss an entry look at all of their items within a minute.
-                    stream = streams.recv() => if let Ok(stream) = stream { wake(stream) },
-                    reason = stopped.wait_for(Option::is_some) => {
-                        let reason = reason.ok().and_then(|reason| reason.clone());
-                        return reason.unwrap_or_else(|| NOBODY_FOLLOWS.to_owned());
-                    }
-                }
-            }
-        };
-        follow.boxed()
+        self.connection.follow(wake)
     }
 }

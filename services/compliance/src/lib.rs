@@ -40,22 +40,19 @@
 //! - [`Intake`]: takes clients' names and payees from the accounting system.
 //! - [`screening`]: asks screening services about payments.
 //! - [`travel`]: exchanges personal data with other institutions.
-//! - [`observer`]: compares the log with chain nodes, and signs what is true.
 //! - [`cases`]: what people know about a suspicion.
 //! - [`PersonalDataJob`]: erases data whose time is over.
 //! - [`server`] starts all of this, and serves the pages of compliance officers. [`ComplianceCommand`] is its
-//!   command line. [`ObserveCommand`] runs only the observer.
+//!   command line. If it has chain nodes, it also runs the [observer](strongroom_observer).
 
 pub mod cases;
 mod command;
-mod copy;
 mod custody;
 mod desk;
 mod intake;
 pub mod journal;
 mod lists;
 mod names;
-pub mod observer;
 mod pages;
 mod payment;
 pub mod private;
@@ -65,8 +62,8 @@ pub mod server;
 pub mod travel;
 mod upkeep;
 
-pub use command::{ComplianceCommand, ObserveCommand};
-pub use custody::{Custody, Settings};
+pub use command::ComplianceCommand;
+pub use custody::Custody;
 pub use desk::Desk;
 pub use intake::Intake;
 pub use lists::Lists;

@@ -1,4 +1,4 @@
-//! The routes of observers, the form of compliance officers who stand in for them, and how `strongroom observe` fails.
+//! The routes of observers, the form of compliance officers who stand in for them, and how the observer fails.
 //! Tests with chain nodes are in the workspace's `tests`.
 
 use std::time::Duration;
@@ -19,6 +19,7 @@ use strongroom_domain::{
     statement,
 };
 use strongroom_follower::AskError;
+use strongroom_observer::ObserverConfig;
 use strongroom_service::clock;
 use uuid::Uuid;
 
@@ -240,42 +241,21 @@ async fn an_officer_proposes_to_stand_in_for_observers() {
     server.stop().await;
 }
 
-/// Runs `strongroom observe` until it fails, and returns what it says. No log has the genesis in its configuration.
+/// Runs the observer until it fails, and returns its error. No log has the genesis in its configuration.
 async fn observe(house: &House, origin: &str, more: &str) -> String {
     let config = format!(
         "data = \"observer\"\nserver = \"{origin}\"\ngenesis = \"{}\"\nmachine = \"{OBSERVER}\"\n\
          key = \"observer.key\"\npassphrase_file = \"passphrase\"\n{more}",
         Digest([7; 32])
     );
-    let path = house.path("compliance.toml");
+    let path = house.path("observer.toml");
     std::fs::write(&path, config).unwrap();
-    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_strongroom"));
-    command.args(["observe", "--config"]).arg(path).kill_on_drop(true);
-    let output = tokio::time::timeout(Duration::from_mins(2), command.output()).await;
-    let output = output.unwrap().unwrap();
-    assert!(!output.status.success());
-    String::from_utf8(output.stderr).unwrap()
-}
-
-#[tokio::test]
-async fn an_observer_does_not_start_with_a_wrong_configuration() {
-    let house = House::new();
-    let webhook =
-        "[[webhooks]]\nid = \"pager\"\nurl = \"https://example.com\"\nsecret_file = \"lost\"\n";
-    let gate = format!("{NODE}gate_key = \"{}\"\n", "11".repeat(32));
-    for (more, reason) in [
-        (String::new(), "add [[nodes]]"),
-        (NODE.replace("litecoin", "lightning"), "nobody can observe it"),
-        (NODE.repeat(2), "configured twice"),
-        (format!("{NODE}user = \"rpc\"\n"), "both user and password_file"),
-        (gate.replace("http://", "https://"), "can't use a gate_key"),
-        (gate, "must begin with https://"),
-        (format!("{NODE}[observer]\npoll = 5\n"), "unknown field"),
-        (format!("{NODE}{webhook}"), "webhook pager"),
-    ] {
-        let refusal = observe(&house, "http://localhost:9", &more).await;
-        assert!(refusal.contains(reason), "{reason}: {refusal}");
-    }
+    let config = ObserverConfig::read(&path).unwrap();
+    // It starts its own runtime. A detached thread lets the test time out if it never returns.
+    let (finish, finished) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || finish.send(strongroom_observer::observe(&config)));
+    let result = tokio::time::timeout(Duration::from_mins(2), finished).await;
+    result.unwrap().unwrap().unwrap_err().to_string()
 }
 
 #[tokio::test]

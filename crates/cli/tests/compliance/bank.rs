@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use strongroom_chains::check_ownership;
 use strongroom_commands::worker::{Job as _, Next, StepError};
 use strongroom_compliance::{
-    Custody, Desk, NameIndex, PersonalDataJob, Settings, UpkeepProgress,
+    Custody, Desk, NameIndex, PersonalDataJob, UpkeepProgress,
     journal::Noted,
     private::{GENERAL, Kind, Person, Record, Store, open_tables},
     server::travel::serve,
@@ -48,6 +48,7 @@ use strongroom_domain::{
     subjects::Purpose,
     transfer::Transfer,
 };
+use strongroom_observer::{ConnectionSettings, CustodyConnection};
 use strongroom_secrets::{Existing, Secret, WrappingPassphrase, write_durably};
 use strongroom_store::LogLocation;
 use tempfile::TempDir;
@@ -247,8 +248,8 @@ impl Bank {
             |text: &str| Ok::<_, String>(Bytes(key().sign(text.as_bytes()).to_bytes().to_vec()));
         let machine = SERVER;
         let sign = Arc::new(sign);
-        let settings = Settings { data: data.clone(), server, genesis, machine, sign };
-        let custody = Custody::open(settings).unwrap();
+        let settings = ConnectionSettings { data: data.clone(), server, genesis, machine, sign };
+        let custody = Custody::open(CustodyConnection::open(settings).unwrap(), &data).unwrap();
 
         let tables = open_tables(&LogLocation::Sqlite(data.join("private.db"))).unwrap();
         let tables = Box::new(LossyTables(tables, losses.clone()));

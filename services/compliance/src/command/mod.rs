@@ -15,7 +15,7 @@ use strongroom_client::{Say, read_file};
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{
     lists::import,
-    server::{Config, observe, serve},
+    server::{Config, serve},
 };
 
 // The arguments of `strongroom compliance`.
@@ -55,20 +55,6 @@ enum ListsCommand {
         /// The file, as its publisher offers it. `own` is CSV with the columns `address` and `reason`.
         file: PathBuf,
     },
-}
-
-// The arguments of `strongroom observe`.
-#[derive(Args)]
-pub struct ObserveCommand {
-    /// The configuration file (TOML), in the compliance server's form. It must have `[[nodes]]`.
-    #[arg(long, default_value = "compliance.toml")]
-    pub config: PathBuf,
-}
-
-impl ObserveCommand {
-    pub fn run(&self) -> Result<()> {
-        observe(&Config::read(&self.config)?)
-    }
 }
 
 impl ComplianceCommand {

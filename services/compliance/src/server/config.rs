@@ -13,6 +13,7 @@ use strongroom_client::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};
+use strongroom_observer::{ObserverConfig, ObserverSettings, read_copy};
 use strongroom_rpc::NodeConfig;
 use strongroom_secrets::{DisposableKeys, make_private_folder, read_secret};
 use strongroom_service::{Logging, clock};
@@ -22,8 +23,6 @@ use strongroom_webhooks::WebhookConfig;
 use super::{failed, site::PagesConfig};
 use crate::{
     Custody, Desk, NameIndex,
-    custody::read_copy,
-    observer::ObserverSettings,
     private::{Store, open_tables},
     screening::OracleConfig,
     travel::{Institution, Post, TravelRuleService},
@@ -110,6 +109,22 @@ impl Config {
             webhook.below(folder);
         }
         Ok(config)
+    }
+
+    /// The settings for following the log, observing chains and sending alerts.
+    pub(super) fn observer_config(&self) -> ObserverConfig {
+        ObserverConfig {
+            data: self.data.clone(),
+            server: self.server.clone(),
+            genesis: self.genesis,
+            machine: self.machine,
+            key: self.key.clone(),
+            passphrase_file: self.passphrase_file.clone(),
+            nodes: self.nodes.clone(),
+            observer: self.observer,
+            webhooks: self.webhooks.clone(),
+            log: self.log.clone(),
+        }
     }
 
     /// The folder with everything that this server stores.

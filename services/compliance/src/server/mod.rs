@@ -1,23 +1,22 @@
 //! Starts the compliance server: its jobs, the pages of compliance officers, and the port for other institutions.
 
 mod config;
-mod log_watch;
 mod site;
 pub mod travel;
 
 pub(crate) use config::{Config, TravelConfig};
-pub(crate) use log_watch::observe;
 
 use std::{fmt::Display, net::SocketAddr, time::Duration};
 
 use anyhow::{Result, anyhow};
+use strongroom_observer::LogWatch;
 use strongroom_secrets::{read_secret, read_secret_text};
 use strongroom_service::stop_signal;
 use tokio::{net::TcpListener, runtime::Runtime, sync::watch, task::JoinSet, time::timeout};
 
-use self::{config::ServiceConfig, log_watch::LogWatch};
+use self::config::ServiceConfig;
 use crate::{
-    Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
+    Custody, Intake, Lists, NameIndex, NameWatch, PersonalDataJob,
     pages::Site,
     screening::{Adapter, ListedNames, SanctionsOracle, Screening, ScreeningService},
 };
@@ -45,8 +44,9 @@ pub(crate) fn serve(config: &Config) -> Result<()> {
     let passphrase = read_secret(&config.passphrase_file)?;
     // The log says what was erased, so it is read before the private store is opened. Otherwise a restored backup would
     // bring erased data back.
-    let log_watch = LogWatch::open(config, &passphrase).map_err(failed)?;
-    let custody = log_watch.custody.clone();
+    let observer_config = config.observer_config();
+    let log_watch = LogWatch::open(&observer_config, &passphrase).map_err(failed)?;
+    let custody = Custody::open(log_watch.custody.clone(), &config.data).map_err(failed)?;
     // Connections to databases have runtimes of their own, which must not end inside the one below. So the
     // store is created first, and dropped last.
     let desk = config.desk(Some(&custody.log()))?;

@@ -1,4 +1,4 @@
-//! Follows the log, starts the observer, and sends alarms to the program's own webhooks. `strongroom observe` does only
+//! Follows the log, starts the observer, and sends alarms to the program's own webhooks. `strongroom-observer` does only
 //! this, and the compliance server adds its other jobs. Alarms never pass through the custody server, because it may be
 //! stolen.
 
@@ -8,7 +8,7 @@ use anyhow::{Result, anyhow, ensure};
 use strongroom_credentials::approval_key::ApprovalKey;
 use strongroom_domain::{Network, charter::Role};
 use strongroom_rpc::{ChainNode, NodeConfig};
-use strongroom_secrets::{Sealer, Secret, outlive_terminal, read_secret};
+use strongroom_secrets::{Sealer, Secret, make_private_folder, outlive_terminal, read_secret};
 use strongroom_service::{clock, state::ServerState, stop_signal};
 use strongroom_webhooks::{
     Endpoint, Outbox, Webhooks,
@@ -20,8 +20,7 @@ use tokio::{
     time::{sleep, timeout},
 };
 
-use super::Config;
-use crate::{Custody, Settings, observer};
+use crate::{ConnectionSettings, CustodyConnection, ObserverConfig, job};
 
 /// The folder in `data` with the open alarms and the messages to webhooks.
 const ALARMS_FOLDER: &str = "alarms";
@@ -31,16 +30,17 @@ const LAST_ALARM_TIMEOUT: Duration = Duration::from_secs(30);
 const DELIVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The verified log, the nodes with which it is compared, and the way to raise alarms.
-pub(super) struct LogWatch<'a> {
-    config: &'a Config,
-    pub(super) custody: Custody,
+pub struct LogWatch<'a> {
+    config: &'a ObserverConfig,
+    /// The verified log.
+    pub custody: CustodyConnection,
     nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
     /// Encrypts the stored alarms. `None` if no webhook is configured.
     sealer: Option<Arc<Sealer>>,
 }
 
 /// Runs only the observer, until SIGTERM or SIGINT.
-pub(crate) fn observe(config: &Config) -> Result<()> {
+pub fn observe(config: &ObserverConfig) -> Result<()> {
     ensure!(
         !config.nodes.is_empty(),
         "an observer needs chain nodes of its own: add [[nodes]] to its configuration"
@@ -67,7 +67,7 @@ async fn observe_until_stopped(log_watch: &LogWatch<'_>) -> Result<()> {
 }
 
 /// Creates the clients of the configured nodes.
-fn node_clients(config: &Config) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>> {
+fn node_clients(config: &ObserverConfig) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>> {
     for node in &config.nodes {
         ensure!(
             !node.network.has_own_node(),
@@ -81,11 +81,12 @@ fn node_clients(config: &Config) -> Result<BTreeMap<Network, Arc<dyn ChainNode>>
 
 impl<'a> LogWatch<'a> {
     /// Checks the configuration, and reads the whole log. Blocks until the custody server has shown it.
-    pub(super) fn open(config: &'a Config, passphrase: &Secret) -> Result<Self> {
+    pub fn open(config: &'a ObserverConfig, passphrase: &Secret) -> Result<Self> {
         config.log.init();
         outlive_terminal()?;
         let nodes = node_clients(config)?;
-        let data = config.folder()?;
+        make_private_folder(&config.data)?;
+        let data = config.data.clone();
         let sealer = if Endpoint::all(&config.webhooks)?.is_empty() {
             None
         } else {
@@ -96,7 +97,8 @@ impl<'a> LogWatch<'a> {
         let server = config.server.clone();
         let genesis = config.genesis;
         let machine = config.machine;
-        let custody = Custody::open(Settings { data, server, genesis, machine, sign })?;
+        let custody =
+            CustodyConnection::open(ConnectionSettings { data, server, genesis, machine, sign })?;
         let log_watch = Self { config, custody, nodes, sealer };
         if let Err(finding) = log_watch.custody.catch_up() {
             Runtime::new()?.block_on(log_watch.raise_last_alarm(finding.to_string()));
@@ -114,7 +116,7 @@ impl<'a> LogWatch<'a> {
     }
 
     /// Starts a worker whose alarms go to the webhooks. It runs the observer if there are nodes.
-    pub(super) async fn start(&self) -> Result<Worker> {
+    pub async fn start(&self) -> Result<Worker> {
         let mut worker = Worker::new(&self.custody);
         if let Some(sealer) = &self.sealer {
             let (_, board) = self.start_webhooks(sealer, &mut worker).await?;
@@ -130,14 +132,14 @@ impl<'a> LogWatch<'a> {
             );
         }
         let settings = self.config.observer;
-        observer::start(&mut worker, self.custody.clone(), self.nodes.clone(), settings);
+        job::start(&mut worker, self.custody.clone(), self.nodes.clone(), settings);
         tracing::info!(networks = self.nodes.len(), "observing");
         Ok(worker)
     }
 
     /// Stops the jobs. If the program must end because of the log, webhooks hear of that afterwards, so that no job works
     /// on a wrong log meanwhile.
-    pub(super) async fn stop(&self, worker: Worker) {
+    pub async fn stop(&self, worker: Worker) {
         let handle = worker.handle();
         worker.stop().await;
         if let Some(reason) = handle.fatal_error() {

@@ -1,7 +1,7 @@
 //! A network's node, as the observer uses it. Many deposits are in the same block, so the tip and the blocks are kept for
 //! some seconds.
 
-use crate::Custody;
+use crate::CustodyConnection;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use strongroom_domain::{DepositId, Network, State, deposit::DepositSeen};
 use strongroom_rpc::{AddressIndex, ChainNode};
@@ -63,7 +63,7 @@ impl Chain {
     /// Reads the block at this height with the same code as the custody server.
     pub(super) async fn deposits(
         &self,
-        custody: &Custody,
+        custody: &CustodyConnection,
         height: u64,
     ) -> Result<BlockDeposits, StepError> {
         let mut blocks = self.blocks.lock().await;

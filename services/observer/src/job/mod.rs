@@ -1,4 +1,4 @@
-//! The observer (docs/operate/observers.md). It compares what the log says of blockchains with nodes of its own, and signs
+//! The observer's background job. It compares what the log says of blockchains with nodes of its own, and signs
 //! what is true. Signers count these signatures, so a stolen custody server can't invent a deposit, or make a payment
 //! twice. If the log and a chain disagree, the observer signs nothing about it, and raises an alarm.
 //!
@@ -17,7 +17,7 @@ mod deposits;
 mod transfers;
 
 use self::{balances::BalancesMemory, chain::Chain, transfers::TransferMemory};
-use crate::Custody;
+use crate::CustodyConnection;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
@@ -81,9 +81,9 @@ impl ObserverSettings {
 }
 
 /// Starts the observer as a job of the worker. It says nothing about networks without a node.
-pub fn start(
+pub(crate) fn start(
     worker: &mut Worker,
-    custody: Custody,
+    custody: CustodyConnection,
     nodes: BTreeMap<Network, Arc<dyn ChainNode>>,
     settings: ObserverSettings,
 ) {
@@ -97,7 +97,7 @@ pub fn start(
 }
 
 struct Observer {
-    custody: Custody,
+    custody: CustodyConnection,
     chains: BTreeMap<Network, Chain>,
     settings: ObserverSettings,
     /// The facts that the nodes have shown, with the hash of what the log said about each at that time.

@@ -1,0 +1,17 @@
+//! The observer (docs/operate/observers.md): it compares the log with its own chain nodes, and attests what they
+//! confirm. It is a check on the custody server, so it links neither the server's API nor its command handlers.
+//!
+//! - [`observe`] runs it until the process is told to stop.
+//! - [`LogWatch`] lets the compliance server run it beside other jobs.
+//! - [`CustodyConnection`] keeps the verified copy of the log, and sends signed requests.
+
+mod config;
+mod connection;
+mod copy;
+mod job;
+mod log_watch;
+
+pub use config::ObserverConfig;
+pub use connection::{ConnectionSettings, CustodyConnection, read_copy};
+pub use job::ObserverSettings;
+pub use log_watch::{LogWatch, observe};

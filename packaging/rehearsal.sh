@@ -85,8 +85,8 @@ country = "AT"
 certificate = "travel.pem"
 key = "travel.key"
 TOML
-  on exchange 'cd compliance; strongroom compliance travel certificate' >/dev/null
-  as_service compliance compliance 'strongroom compliance serve'
+  on exchange 'cd compliance; strongroom-compliance travel certificate' >/dev/null
+  as_service compliance compliance 'strongroom-compliance serve'
 }
 
 start_programs() {
@@ -140,7 +140,7 @@ propose_policy() {
 next_morning() {
   day=$((day + 1))
   truncate -s $day "$work/clock/days"
-  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom compliance lists import own own.csv" >/dev/null
+  on exchange "cd compliance; printf 'address,reason\n0x%040d,day $day\n' 7 >own.csv; strongroom-compliance lists import own own.csv" >/dev/null
   wait_until 'the list of the day is in the log' has_list_of_today
 }
 

@@ -33,7 +33,10 @@ pub use new_wallet::{WalletNew, WalletPay};
 pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
-pub use terminal::{Say, cant_read, cant_write, parse_label, read_file, read_json, wait_for};
+pub use terminal::{
+    Say, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, run_main,
+    wait_for,
+};
 pub use together::CheckedList;
 pub use user_config::{
     ExtraUserConfigFile, Pkcs11KeyConfig, UserConfig, UserConfigFile, WithUserConfig,

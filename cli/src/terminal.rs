@@ -5,14 +5,18 @@
 use std::{
     fmt::Display,
     fs,
-    io::{BufRead, Write, stdin},
+    io::{BufRead, Write, stderr, stdin, stdout},
     path::Path,
+    process::ExitCode,
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use serde::{Serialize, de::DeserializeOwned};
-use strongroom_domain::policy::{Label, LabelError};
-use strongroom_secrets::terminal_size;
+use strongroom_domain::{
+    Refusal,
+    policy::{Label, LabelError},
+};
+use strongroom_secrets::{Memory, harden, terminal_size};
 
 /// Starts each further row of a line that is wider than the terminal, so that no value can pass for a line of its own.
 const CONTINUATION: &str = "    | ";
@@ -99,6 +103,25 @@ fn screens(message: &str, columns: u16, rows: u16) -> Vec<String> {
     }
     let height = usize::from(rows).saturating_sub(2).max(1);
     wrapped.chunks(height).map(|rows| rows.join("\n") + "\n").collect()
+}
+
+/// The `main` of a binary with commands: hardens the process, runs `command`, and prints its error after `binary`.
+pub fn run_main(binary: &str, command: impl FnOnce(&mut Say<'_>) -> Result<()>) -> ExitCode {
+    // Locks only secrets in memory. The caches are large, and not secret.
+    harden(Memory::Secrets);
+    match command(&mut Say::to(&mut stdout())) {
+        Ok(()) => ExitCode::SUCCESS,
+        Err(error) => {
+            // If standard error is closed too, nothing can be reported.
+            let _ = writeln!(stderr(), "{binary}: {error}");
+            ExitCode::FAILURE
+        }
+    }
+}
+
+/// Turns a [`Refusal`], whose text starts with its error code, into a sentence. Other errors pass through.
+pub fn explain_refusal(error: anyhow::Error) -> anyhow::Error {
+    if error.is::<Refusal>() { anyhow!("refused by the rule {error}") } else { error }
 }
 
 /// Runs asynchronous work to its end.

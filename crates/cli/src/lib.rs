@@ -60,7 +60,6 @@ use strongroom_client::{
     Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, Say, SignerCommand,
     VisitCommand, WalletCommand, WithUserConfig, read_json, wait_for,
 };
-use strongroom_compliance::ComplianceCommand;
 use strongroom_credentials::{Invitation, Program};
 use strongroom_domain::{PersonId, Refusal, policy::Label};
 use strongroom_secrets::{Existing, LogOutput, write_durably};
@@ -134,8 +133,6 @@ enum Command {
     Policy(policy::PolicyCommand),
     /// Show a proposal, and sign your answer.
     Approve(Approve),
-    /// Run the compliance server, and import sanctions lists.
-    Compliance(ComplianceCommand),
     /// Run the server until SIGTERM or SIGINT.
     Serve(ServerConfigFile),
     /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
@@ -190,7 +187,6 @@ impl Command {
             Self::Policy(policy) => policy.run(say),
             Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
             Self::Approve(approve) => approve.run(say),
-            Self::Compliance(compliance) => compliance.run(say),
             Self::Demo(demo) => demo.run(),
             Self::Serve(config) => serve(&config),
         }

@@ -25,18 +25,18 @@ pub struct ComplianceServer {
     _process: Process,
 }
 
-/// Runs `strongroom compliance`, and returns what it says.
+/// Runs `strongroom-compliance`, and returns what it says.
 fn told(programs: &Programs, config: &Path, arguments: &[&str]) -> Value {
-    let mut command = programs.server();
-    command.arg("compliance").args(arguments).arg("--config").arg(config);
+    let mut command = programs.compliance();
+    command.args(arguments).arg("--config").arg(config);
     serde_json::from_str(&run(&command)).expect("JSON")
 }
 
 /// Starts the compliance server of this folder, and waits until it serves.
 fn serve(programs: &Programs, folder: &Path) -> Process {
-    let mut serve = programs.server();
-    serve.args(["compliance", "serve", "--config"]).arg(folder.join("compliance.toml"));
-    let log = folder.join("strongroom.log");
+    let mut serve = programs.compliance();
+    serve.args(["serve", "--config"]).arg(folder.join("compliance.toml"));
+    let log = folder.join("strongroom-compliance.log");
     let ready = || std::fs::read_to_string(&log).is_ok_and(|text| text.contains("serving pages"));
     Process::start(serve, folder, ready)
 }
@@ -121,7 +121,7 @@ impl ComplianceServer {
         format!("{}/enrol#{}", self.pages, desk.invite_to_both(person).compliance)
     }
 
-    /// Runs `strongroom compliance` beside the server, and returns what it says.
+    /// Runs `strongroom-compliance` beside the server, and returns what it says.
     pub fn run(&self, arguments: &[&str]) -> Value {
         told(&self.programs, &self.config, arguments)
     }

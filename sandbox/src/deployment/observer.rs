@@ -87,8 +87,8 @@ impl ObserverProcess {
         assert!(!self.is_running(), "the observer runs already");
         let mut command = self.programs.observer();
         if self.is_embedded {
-            command = self.programs.server();
-            command.args(["compliance", "serve"]);
+            command = self.programs.compliance();
+            command.arg("serve");
         }
         command.arg("--config").arg(self.config());
         Process::start(command, &self.folder, is_ready)
@@ -105,7 +105,7 @@ impl ObserverProcess {
 
     /// Returns what the program has printed since its first start.
     pub fn output(&self) -> String {
-        let logs = ["strongroom-observer.log", "strongroom.log"];
+        let logs = ["strongroom-observer.log", "strongroom-compliance.log"];
         logs.map(|log| std::fs::read_to_string(self.folder.join(log)).unwrap_or_default()).concat()
     }
 }

@@ -40,7 +40,9 @@ impl Programs {
             }
             let mut build = Command::new(std::env::var("CARGO").unwrap_or("cargo".into()));
             build.args(["build", "--quiet", "--locked", "--bins"]);
-            for package in ["cli", "observer", "signer", "replay", "regulator", "lightning-gate"] {
+            for package in
+                ["cli", "compliance", "observer", "signer", "replay", "regulator", "lightning-gate"]
+            {
                 build.args(["-p", &format!("strongroom-{package}")]);
             }
             // `cargo test` has already built most of their code in the profile `test`.
@@ -65,6 +67,11 @@ impl Programs {
         let mut new = self.server();
         new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
         serde_json::from_str(&run(&new)).expect("JSON")
+    }
+
+    /// `strongroom-compliance`.
+    pub fn compliance(&self) -> Command {
+        Command::new(self.folder.join("strongroom-compliance"))
     }
 
     /// `strongroom-observer`.

@@ -128,7 +128,7 @@ fn require_right(caller: &Caller, operation: &str) -> Result<(), Refusal> {
 fn stored_already(command: &str) -> Failure {
     let reason = format!(
         "something is stored about this already, and a machine can't change it: ask a compliance \
-         officer to use `strongroom compliance {command}`"
+         officer to use `strongroom-compliance {command}`"
     );
     Refusal::new(Rule::SubjectInvalid, reason).into()
 }

@@ -122,7 +122,7 @@ impl Job for Lists {
         let wait = Wait::new(format!("the list {list}: {problem}"));
         // Once it is too old, nothing is paid any more.
         let is_old = read_at.is_none_or(|at| now >= at.plus_seconds(alarm_after_s));
-        let action = format!("import a file: `strongroom compliance lists import {list} FILE`");
+        let action = format!("import a file: `strongroom-compliance lists import {list} FILE`");
         Ok(Next::Wait(if is_old { wait.alarm(Role::Compliance, action) } else { wait }))
     }
 }

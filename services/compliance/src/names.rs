@@ -245,7 +245,7 @@ impl fmt::Display for NameItem {
 fn review_alarm(subjects: &BTreeSet<SubjectId>, similar_to: &str) -> Wait {
     let shown: Vec<_> = subjects.iter().take(MAX_SHOWN_SUBJECTS).map(ToString::to_string).collect();
     let reason = format!("{} names are like {similar_to}: {}", subjects.len(), shown.join(", "));
-    let action = "see `strongroom compliance data names SUBJECT`, and freeze the client or order that \
+    let action = "see `strongroom-compliance data names SUBJECT`, and freeze the client or order that \
                   it is somebody else";
     Wait::new(reason).alarm(Role::Compliance, action)
 }

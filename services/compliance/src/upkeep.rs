@@ -170,7 +170,7 @@ impl PersonalDataJob {
         let today = Date::of(now);
         let is_due = self.custody.read(|state| is_backup_test_due(&state.subjects, tested, today));
         Ok(Next::Wait(if is_due {
-            let action = "restore a backup of personal data as a test: `strongroom compliance data \
+            let action = "restore a backup of personal data as a test: `strongroom-compliance data \
                           check-backup`. Older ones become unreadable after 30 days";
             wait.alarm(Role::Compliance, action)
         } else {

@@ -1,4 +1,4 @@
-//! `strongroom compliance case`: adds files to a case, gives it to an authority, and compares the journal with the log.
+//! `strongroom-compliance case`: adds files to a case, gives it to an authority, and compares the journal with the log.
 
 use std::path::{Path, PathBuf};
 

@@ -1,4 +1,4 @@
-//! `strongroom compliance`: starts the compliance server, and works on its files. Personal data stays there. The
+//! `strongroom-compliance`: starts the compliance server, and works on its files. Personal data stays there. The
 //! custody server gets only signed answers, such as that a payment is clear.
 
 mod cases;
@@ -8,7 +8,7 @@ mod travel;
 use std::path::PathBuf;
 
 use anyhow::Result;
-use clap::{Args, Subcommand};
+use clap::{Parser, Subcommand};
 use serde_json::json;
 use strongroom_client::{Say, read_file};
 
@@ -18,8 +18,9 @@ use crate::{
     server::{Config, serve},
 };
 
-// The arguments of `strongroom compliance`.
-#[derive(Args)]
+/// Run the compliance server, and manage its sanctions lists, personal data and cases.
+#[derive(Parser)]
+#[command(name = "strongroom-compliance", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
 pub struct ComplianceCommand {
     /// The compliance server's configuration file (TOML).
     #[arg(long, global = true, default_value = "compliance.toml")]

@@ -1,4 +1,4 @@
-//! `strongroom compliance data`: adds, exports and erases personal data in the compliance server's private store. Each
+//! `strongroom-compliance data`: adds, exports and erases personal data in the compliance server's private store. Each
 //! command works while the server runs.
 //!
 //! A restored backup can bring erased data back. The log says what was erased, so commands that show or give away
@@ -118,7 +118,7 @@ fn purpose(text: &str) -> Result<Purpose, String> {
     let names = others.clone().map(Purpose::name).collect::<Vec<_>>().join(", ");
     let purpose = others.find(|purpose| purpose.name() == text);
     purpose.ok_or_else(|| {
-        format!("expected one of {names}. For a case: `strongroom compliance case attach`")
+        format!("expected one of {names}. For a case: `strongroom-compliance case attach`")
     })
 }
 

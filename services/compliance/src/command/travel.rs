@@ -1,4 +1,4 @@
-//! `strongroom compliance travel`: who is behind the addresses that clients pay, and proofs that an address is a
+//! `strongroom-compliance travel`: who is behind the addresses that clients pay, and proofs that an address is a
 //! client's own. Each command works while the server runs. Officers answer other institutions on the page `/messages`.
 //!
 //! The travel rule demands that institutions tell each other who pays and who is paid.

@@ -279,8 +279,8 @@ impl TravelRuleService {
         let client = payment.client;
         let (known_as, _) = self.desk.run(move |desk| people(&desk.store, client.into())).await?;
         let incomplete = |reason: String| {
-            let action = "complete the data of the client or of whoever is paid: `strongroom compliance \
-                          data add`, `strongroom compliance travel payee`";
+            let action = "complete the data of the client or of whoever is paid: `strongroom-compliance \
+                          data add`, `strongroom-compliance travel payee`";
             Ok(Next::Wait(Wait::new(reason).alarm(Role::Compliance, action)))
         };
         let Some(person) = known_as.into_iter().next() else {
@@ -371,7 +371,7 @@ impl TravelRuleService {
         Ok(match next.await? {
             Next::Wait(wait) if late.is_none() => {
                 let action =
-                    format!("send the link that `strongroom compliance travel link {id}` prints");
+                    format!("send the link that `strongroom-compliance travel link {id}` prints");
                 Next::Wait(wait.alarm(Role::Compliance, action))
             }
             next @ (Next::Wait(_) | Next::Continue | Next::Done) => next,

@@ -353,7 +353,7 @@ impl Bank {
         futures::future::join_all(steps).await;
     }
 
-    /// Runs `strongroom compliance` beside the server. Returns its exit code and output.
+    /// Runs `strongroom-compliance` beside the server. Returns its exit code and output.
     pub(crate) async fn run(&self, arguments: &[&str]) -> (i32, String) {
         let log = self.house.lock().await.reader();
         let genesis = log.read_from(Position::FIRST, 1).await.unwrap()[0].leaf();
@@ -368,7 +368,7 @@ impl Bank {
         let file = data.join("compliance.toml");
         fs::write(&file, settings).unwrap();
         let file = file.display().to_string();
-        run(&[["compliance"].as_slice(), arguments, &["--config", &file]].concat())
+        run(&[arguments, &["--config", &file]].concat())
     }
 
     pub(crate) fn journal(&self) -> Vec<Noted> {

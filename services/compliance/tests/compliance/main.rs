@@ -18,4 +18,4 @@ mod travel;
 mod world;
 
 /// The program that `book::run` runs.
-const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom");
+const PROGRAM: &str = env!("CARGO_BIN_EXE_strongroom-compliance");

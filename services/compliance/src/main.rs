@@ -1,0 +1,13 @@
+//! The `strongroom-compliance` binary.
+
+use std::process::ExitCode;
+
+use clap::Parser as _;
+use strongroom_client::{explain_refusal, run_main};
+use strongroom_compliance::ComplianceCommand;
+
+fn main() -> ExitCode {
+    run_main("strongroom-compliance", |say| {
+        ComplianceCommand::parse().run(say).map_err(explain_refusal)
+    })
+}

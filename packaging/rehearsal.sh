@@ -96,7 +96,7 @@ start_programs() {
     id=$(cat /proc/sys/kernel/random/uuid)
     change_people "{\"enrol\":{\"id\":\"$id\",\"roles\":[\"approver\"],\"groups\":[\"programs\"],\"program\":true,
       \"approval_keys\":[{\"ed25519\":{\"key\":\"$key\"}}],\"invitation\":null}}"
-    on server "cd /var/lib/strongroom; strongroom token issue --person $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
+    on server "cd /var/lib/strongroom; strongroom-server token issue --person $id --role approver --out $name.token >&2; cat $name.token; rm $name.token" |
       on exchange "umask 077; cat >$name/token"
     printf 'server = "http://localhost:3008"\nperson = "%s"\ntoken_file = "token"\nkey_file = "key"\npassphrase_file = "passphrase"\n' "$id" |
       on exchange "cat >$name/user.toml"
@@ -166,7 +166,7 @@ switch_to() {
     case $name in server) package=strongroom ;; exchange) package='strongroom{,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
     on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
     [ "$name" != exchange ] || on exchange 'systemctl restart compliance program-1 program-2'
-    wait_until "\"strongroom check\" passes after $name" on server 'strongroom check'
+    wait_until "\"strongroom-server check\" passes after $name" on server 'strongroom-server check'
   done
 }
 

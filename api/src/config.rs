@@ -25,7 +25,7 @@ pub struct Config {
     /// An address for `/healthz`, `/readyz` and `/metrics` that also answers while the server waits for the log.
     /// Only this address has `/metrics`. Default: none.
     pub monitor: Option<SocketAddr>,
-    /// The data directory that `strongroom setup` created.
+    /// The data directory that `strongroom-server setup` created.
     pub data: PathBuf,
     /// File with the passphrase of the data directory. Its mode must be 0600.
     pub passphrase_file: PathBuf,
@@ -163,7 +163,7 @@ pub struct PricesConfig {
 #[derive(Clone, Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct ControlsConfig {
-    /// The folder with a file for each control, as `strongroom report lint` checks them.
+    /// The folder with a file for each control, as `strongroom-server report lint` checks them.
     pub folder: PathBuf,
 }
 

@@ -1,5 +1,5 @@
 //! The custody server's API: what callers can ask for, who may ask it, and how it arrives by REST and GraphQL. Its
-//! tests need a whole server, so they are in `crates/cli/tests/api/`.
+//! tests need a whole server, so they are in `services/server/tests/api/`.
 //!
 //! # Example
 //!

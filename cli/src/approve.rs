@@ -45,7 +45,7 @@ impl Approve {
         wait_for(self.answer(say))
     }
 
-    /// Answers the proposals. `--follow` is in `strongroom_cli`, because it reads orders with the API's types.
+    /// Answers the proposals. `--follow` is in [`follow`](crate::follow()).
     pub async fn answer(&self, say: &mut Say<'_>) -> Result<()> {
         let config = self.config.read()?;
         let server = config.connect()?;

@@ -1,21 +1,50 @@
-//! The commands of `strongroom` that only talk to a running server, and the keys with which people sign. They use
-//! none of the server's code, so an approver who reviews what signs for them can stop here.
+//! `strongroom`: the client for operators, approvers and auto-approvers. It runs next to approval keys, so it links none
+//! of the server's code.
+//!
+//! Secrets come from files, because arguments and the environment are visible to other users.
+//!
+//! # Example
+//!
+//! ```
+//! use clap::Parser as _;
+//! use strongroom_cli::{CliArguments, Say};
+//!
+//! // Checks that a policy decides as the examples beside it expect.
+//! let policy = "src/policy_file/tests/full.toml";
+//! let arguments = CliArguments::try_parse_from(["strongroom", "policy", "test", policy])?;
+//! let mut answer = Vec::new();
+//! arguments.run(&mut Say::to(&mut answer))?;
+//! assert!(String::from_utf8(answer)?.contains("all met"));
+//! # Ok::<(), anyhow::Error>(())
+//! ```
 //!
 //! # Where to start
 //!
+//! - [`CliArguments`]: all commands.
+//! - [`follow()`]: the auto-approver.
 //! - [`ServerClient`]: sends requests.
 //! - [`Approve`]: shows a statement, and signs exactly this text.
 //! - [`UserConfig`]: names the server, and a key in a file or in a PKCS#11 token ([`token_key`]).
-//! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `crates/cli/src/lib.rs`.
+//! - [`SignerCommand`]: a short command. Copy it for a new one, and list that in `arguments.rs`.
 
 mod approve;
+mod arguments;
+pub mod card;
+pub mod charter;
 mod connection;
 mod cosigners;
+mod demo;
+mod follow;
+mod identity;
+mod invite;
 mod key;
 mod lightning;
 mod new_wallet;
+pub mod policy;
+pub mod policy_file;
 mod price_feed;
 mod reserves;
+mod resumption;
 mod signer;
 mod terminal;
 mod together;
@@ -25,8 +54,10 @@ mod visit;
 mod wallet;
 
 pub use approve::{Approve, CheckedStatement};
+pub use arguments::{CliArguments, log_warnings};
 pub use connection::ServerClient;
 pub use cosigners::{KeyProofCommand, PsbtCommand};
+pub use follow::follow;
 pub use key::{KeyCommand, OpenApprovalKey};
 pub use lightning::LightningCommand;
 pub use new_wallet::{WalletNew, WalletPay};
@@ -34,8 +65,8 @@ pub use price_feed::{PriceCommand, PriceFollow};
 pub use reserves::ReservesRequest;
 pub use signer::SignerCommand;
 pub use terminal::{
-    Say, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, run_main,
-    wait_for,
+    Say, cant_read, cant_write, explain_refusal, parse_label, read_file, read_json, read_text,
+    run_main, wait_for,
 };
 pub use together::CheckedList;
 pub use user_config::{

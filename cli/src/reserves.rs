@@ -1,4 +1,4 @@
-//! The commands of `strongroom reserves` that only send a request. The others need the server's keys.
+//! `strongroom reserves`. The commands that need the server's keys are in `strongroom-server`.
 
 use anyhow::Result;
 use clap::Subcommand;

@@ -139,6 +139,11 @@ pub fn read_file(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).map_err(|error| cant_read(path, error))
 }
 
+/// Reads a UTF-8 file. The error names it.
+pub fn read_text(path: &Path) -> Result<String> {
+    fs::read_to_string(path).map_err(|error| cant_read(path, error))
+}
+
 pub fn read_json<T: DeserializeOwned>(path: &Path) -> Result<T> {
     serde_json::from_slice(&read_file(path)?).map_err(|error| cant_read(path, error))
 }

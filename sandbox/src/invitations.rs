@@ -52,7 +52,7 @@ impl Desk {
         let name = format!("invitation-{}", Uuid::new_v4());
         let custody = self.institution.initiator.token_file.with_file_name(name);
         let compliance = custody.with_extension("compliance");
-        let mut invite = self.programs.server();
+        let mut invite = self.programs.cli();
         invite.arg("invite").arg("--out").arg(&custody).arg("--compliance-out").arg(&compliance);
         let output = invite.output().expect("a command");
         assert!(output.status.success(), "{output:?}");

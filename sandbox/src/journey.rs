@@ -721,11 +721,13 @@ impl Deployment {
     /// same as [`Self::prove_reserves`].
     pub fn hide_reserves(&self) -> (PathBuf, PathBuf) {
         let epoch = self.open_reserves().to_string();
-        let hidden = self.reserves(&["hide"], |command| self.own_files(command));
+        let hidden = Self::reserves(self.desk.programs.server(), &["hide"], |command| {
+            self.own_files(command);
+        });
         let without = hidden["without"].to_string();
         let hash = text(&hidden, "hidden");
         let seal = ["seal", &epoch, "--without", &without, "--hidden", &hash];
-        self.reserves(&seal, |command| self.as_officer(command));
+        Self::reserves(self.desk.programs.cli(), &seal, |command| self.as_officer(command));
         self.export_reserves("hidden")
     }
 
@@ -743,9 +745,12 @@ impl Deployment {
         find(&shown).expect("a proof")["epoch"].clone()
     }
 
-    /// Runs `strongroom reserves`, and returns what it printed.
-    fn reserves(&self, arguments: &[&str], more: impl FnOnce(&mut Command)) -> Value {
-        let mut command = self.desk.programs.server();
+    /// Runs the `reserves` command of a binary, and returns what it printed.
+    fn reserves(
+        mut command: Command,
+        arguments: &[&str],
+        more: impl FnOnce(&mut Command),
+    ) -> Value {
         command.arg("reserves").args(arguments);
         more(&mut command);
         let output = command.output().expect("a command");
@@ -765,7 +770,7 @@ impl Deployment {
     /// one client's file.
     pub fn export_reserves(&self, name: &str) -> (PathBuf, PathBuf) {
         let folder = self.root.join(name);
-        self.reserves(&["export"], |command| {
+        Self::reserves(self.desk.programs.server(), &["export"], |command| {
             command.arg(&folder).arg("--secret").arg(self.root.join(format!("{name}.secret")));
             self.own_files(command);
             command.arg("--user-config").arg(self.desk.institution.officer.config(&self.desk.url));

@@ -246,7 +246,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         "the institution's own Lightning node",
         &[
             "services/lightning-gate/src/",
-            "crates/cli/src/lib.rs",
+            "services/server/src/admin/mod.rs",
             "cli/src/lib.rs",
             "cli/src/lightning.rs",
         ],

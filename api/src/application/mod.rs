@@ -128,7 +128,7 @@ pub struct ApplicationParts {
     pub controls: Option<Controls>,
     /// Has the names of people.
     pub state: ServerState,
-    /// The file that `strongroom backup` writes when it has finished.
+    /// The file that `strongroom-server backup` writes when it has finished.
     pub last_backup: PathBuf,
     /// The origin of the pages on which people approve.
     pub origin: String,

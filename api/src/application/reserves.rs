@@ -18,7 +18,7 @@ pub(super) fn operations() -> Vec<Operation> {
         post("seal-reserves", "/api/v1/reserves/seal", Application::seal_reserves)
             .says(
                 "Seals a proof of reserves.",
-                "Its totals are final then. `strongroom reserves export` writes the files for \
+                "Its totals are final then. `strongroom-server reserves export` writes the files for \
                  clients.",
             )
             .roles(&[Role::Initiator, Role::Officer])
@@ -47,7 +47,7 @@ struct SealReserves {
     /// The number of wallets to leave out, because their keys haven't signed. Default: 0.
     #[serde(default)]
     unproven: usize,
-    /// The SHA-256 of the commitments to publish instead of totals. `strongroom reserves hide` prints it.
+    /// The SHA-256 of the commitments to publish instead of totals. `strongroom-server reserves hide` prints it.
     /// Default: publish totals.
     #[serde(default)]
     #[schema(value_type = Option<String>)]

@@ -88,7 +88,7 @@ pub(super) async fn resend_webhook_message(
 
 /// Returns what the controls have found since the beginning of the quarter.
 ///
-/// This is the same file as `report.json` of `strongroom report export`, which can also be about other periods. The
+/// This is the same file as `report.json` of `strongroom-server report export`, which can also be about other periods. The
 /// server checks the controls in the background, so the newest entries can be missing: `log` says which it contains.
 #[utoipa::path(get, path = "/api/v1/controls", tag = "controls",
     responses((status = 200, description = "The report.", body = Object)))]

@@ -320,7 +320,7 @@ async fn check_is_in_our_log(bus: &Bus, head: Head) -> Result<(), SessionEnd> {
         let reason = format!(
             "it has read up to entry {}, but our log ends at {own}: if this log was restored, it \
              is an older copy. Stop the server, restore the log again, and get the missing entries \
-             from the signer's copy with `strongroom ledger recover`",
+             from the signer's copy with `strongroom-server ledger recover`",
             head.position
         );
         return Err(SessionEnd::OtherLog(reason));

@@ -105,7 +105,7 @@ pub(crate) fn url_of_each_host(url: &str) -> Vec<String> {
 
 fn no_kurrentdb() -> OpenError {
     OpenError::Refused(
-        "this program can't read from KurrentDB: write an export with `strongroom ledger export` \
+        "this program can't read from KurrentDB: write an export with `strongroom-server ledger export` \
          on the server, and read that"
             .to_owned(),
     )
@@ -245,7 +245,7 @@ mod tests {
         let audited = location.audit(&options).await;
         for refused in [opened.err(), audited.err()] {
             let Some(OpenError::Refused(reason)) = refused else { panic!("{refused:?}") };
-            assert!(reason.contains("strongroom ledger export"), "{reason}");
+            assert!(reason.contains("strongroom-server ledger export"), "{reason}");
         }
     }
 

@@ -27,7 +27,8 @@ impl FreshMachine {
     fn command(&self, line: &str) -> Command {
         let mut words = line.split_whitespace();
         let (mut command, config) = match words.next() {
-            Some("strongroom") => (Programs::built().server(), "etc/strongroom.toml"),
+            Some("strongroom") => (Programs::built().cli(), "etc/strongroom.toml"),
+            Some("strongroom-server") => (Programs::built().server(), "etc/strongroom.toml"),
             Some("strongroom-signer") => (Programs::built().signer(), "etc/signer.toml"),
             _ => panic!("not a command of Strongroom: {line}"),
         };

@@ -67,7 +67,7 @@ impl Person {
         let key = folder.join(format!("{}.key", self.name));
         write_private(&passphrase, random_text());
         run(programs
-            .server()
+            .cli()
             .args(["key", "new", "--out"])
             .arg(&key)
             .arg("--passphrase-file")
@@ -128,7 +128,7 @@ impl Person {
     }
 
     fn approving(&self, programs: &Programs, server: &str) -> Command {
-        let mut command = programs.server();
+        let mut command = programs.cli();
         command.args(["approve", "--config"]).arg(self.config(server));
         command
     }
@@ -211,7 +211,7 @@ fn found_charter(programs: &Programs, config: &Path, draft: &Path, approvers: &[
     command.args(["charter", "found", "--config"]).arg(config).arg("--draft").arg(draft);
     for approver in approvers {
         let signature = draft.with_file_name(format!("{}.signature", approver.name));
-        let mut sign = programs.server();
+        let mut sign = programs.cli();
         sign.args(["charter", "sign", "--yes"]).arg(draft).arg("--out").arg(&signature);
         // Signing needs no server.
         run(sign.arg("--config").arg(approver.config("http://127.0.0.1:0")));

@@ -35,7 +35,7 @@ impl Deployment {
         std::fs::write(folder.join("prices.toml"), config).expect("a file");
         let user_config = "key_file = \"key\"\npassphrase_file = \"passphrase\"\n";
         std::fs::write(folder.join("user.toml"), user_config).expect("a file");
-        let mut follow = self.desk.programs.server();
+        let mut follow = self.desk.programs.cli();
         follow.args(["price", "follow", "--user-config", "user.toml"]);
         follow.current_dir(&folder);
         let signed = folder.join("signed.jsonl");

@@ -40,9 +40,16 @@ impl Programs {
             }
             let mut build = Command::new(std::env::var("CARGO").unwrap_or("cargo".into()));
             build.args(["build", "--quiet", "--locked", "--bins"]);
-            for package in
-                ["cli", "compliance", "observer", "signer", "replay", "regulator", "lightning-gate"]
-            {
+            for package in [
+                "cli",
+                "server",
+                "compliance",
+                "observer",
+                "signer",
+                "replay",
+                "regulator",
+                "lightning-gate",
+            ] {
                 build.args(["-p", &format!("strongroom-{package}")]);
             }
             // `cargo test` has already built most of their code in the profile `test`.
@@ -54,8 +61,14 @@ impl Programs {
         Self { folder }
     }
 
-    pub fn server(&self) -> Command {
+    /// `strongroom`.
+    pub fn cli(&self) -> Command {
         Command::new(self.folder.join("strongroom"))
+    }
+
+    /// `strongroom-server`.
+    pub fn server(&self) -> Command {
+        Command::new(self.folder.join("strongroom-server"))
     }
 
     /// Creates a folder with `key` and `passphrase`. Returns what the program prints, which has `public_key`.
@@ -64,7 +77,7 @@ impl Programs {
         let key = folder.join("key");
         let passphrase = folder.join("passphrase");
         write_private(&passphrase, random_text());
-        let mut new = self.server();
+        let mut new = self.cli();
         new.args(["key", "new", "--out"]).arg(&key).arg("--passphrase-file").arg(&passphrase);
         serde_json::from_str(&run(&new)).expect("JSON")
     }

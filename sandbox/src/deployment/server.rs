@@ -164,7 +164,8 @@ impl ServerProcess {
             for entry in from.read_dir().expect("a folder").flatten() {
                 let name = entry.file_name();
                 let name = name.to_str().expect("a name");
-                let own = ["read.db", "strongroom.log"].iter().any(|own| name.starts_with(own));
+                let own =
+                    ["read.db", "strongroom-server.log"].iter().any(|own| name.starts_with(own));
                 if entry.path().is_file() && !own {
                     let into = if *from == self.data { &data } else { folder };
                     std::fs::copy(entry.path(), into.join(name)).expect("a copy");
@@ -235,7 +236,7 @@ impl ServerProcess {
 
     /// The file with the program's output.
     pub fn log(&self) -> PathBuf {
-        self.folder.join("strongroom.log")
+        self.folder.join("strongroom-server.log")
     }
 
     /// Sends a signal by name, such as `STOP` or `CONT`.

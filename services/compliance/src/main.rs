@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use clap::Parser as _;
-use strongroom_client::{explain_refusal, run_main};
+use strongroom_cli::{explain_refusal, run_main};
 use strongroom_compliance::ComplianceCommand;
 
 fn main() -> ExitCode {

@@ -31,7 +31,7 @@ pub enum ServeError {
     /// A setting, or a file that it names, can't be used. The text says which, and why.
     #[error("{0}")]
     Setting(String),
-    #[error("this log has no charter yet: create it with `strongroom charter found`")]
+    #[error("this log has no charter yet: create it with `strongroom-server charter found`")]
     NoCharter,
     #[error(transparent)]
     OpenReadModel(#[from] strongroom_projections::OpenError),

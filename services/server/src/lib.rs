@@ -17,6 +17,7 @@
 //! # Where to start
 //!
 //! - [`Server::open`]: the order in which the parts start, and why.
+//! - [`ServerArguments`]: the commands of `strongroom-server`, in `admin/`.
 //! - `jobs.rs`: starts each background job.
 //! - `addresses.rs`: connects REST, GraphQL and the pages with the checks that each request passes.
 //! - [`data_directory`]: the server's keys and files.
@@ -24,6 +25,7 @@
 //! - [`recovery`]: notices that the log lacks entries, and gets them from a signer.
 
 mod addresses;
+mod admin;
 mod checkpoints;
 mod configuration;
 pub mod data_directory;
@@ -39,6 +41,7 @@ mod snapshots;
 mod traces;
 mod witness;
 
+pub use admin::ServerArguments;
 pub use configuration::check_configuration;
 pub use error::ServeError;
 pub use monitor::Monitor;

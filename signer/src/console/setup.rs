@@ -38,7 +38,7 @@ pub(crate) struct SetupArguments {
 
 #[derive(Args)]
 pub(crate) struct PinArguments {
-    /// The pin that `strongroom charter found` printed. Get it from the founders, not through the
+    /// The pin that `strongroom-server charter found` printed. Get it from the founders, not through the
     /// server
     #[arg(required_unless_present = "server", conflicts_with_all = ["server", "only"])]
     pin: Option<LogPin>,

@@ -93,7 +93,7 @@ fn a_standby_server_takes_over_and_finishes_payments() {
     strongroom.stop();
 }
 
-/// Runs `strongroom backup` or `strongroom restore`.
+/// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(server: &ServerProcess, word: &str, folder: &Path) -> Value {
     let mut command = Programs::built().server();
     ended(command.arg(word).arg(folder).arg("--config").arg(server.config())).unwrap()

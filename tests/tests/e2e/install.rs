@@ -80,7 +80,7 @@ impl Machines {
             ("bitcoin=http://10.0.0.5:8332", network.as_str()),
             ("postgres://strongroom@db1/ledger", database.as_str()),
         ];
-        let setup = command("strongroom setup", &values);
+        let setup = command("strongroom-server setup", &values);
         let setup = format!(
             "{setup} --listen 127.0.0.1:{} --monitor 127.0.0.1:{}",
             server.port, server.monitor_port
@@ -99,7 +99,7 @@ impl Machines {
     }
 
     fn sign_charter(&self, all_digits: &[String]) {
-        self.server.run(&command("strongroom charter draft", &[]));
+        self.server.run(&command("strongroom-server charter draft", &[]));
         let sign = command("strongroom charter sign", &[]);
         for (laptop, name) in self.laptops.iter().zip(APPROVERS) {
             laptop.write("draft.json", &self.server.read("draft.json"));
@@ -115,7 +115,7 @@ impl Machines {
     /// Returns the pin.
     fn found(&self) -> String {
         let server = &self.server;
-        let line = command("strongroom charter found", &[]);
+        let line = command("strongroom-server charter found", &[]);
         // Whoever carries Anna's signature can't get a token in her name.
         let signature = server.read("anna.signature");
         let mut forged = answer(&signature);
@@ -145,7 +145,7 @@ impl Machines {
             signer.start("strongroom-signer serve", is_ready);
         }
         let is_ready = listens(self.server.port);
-        self.server.start("strongroom serve", is_ready);
+        self.server.start("strongroom-server serve", is_ready);
     }
 
     /// Ben and Chloe run the line that Anna's command printed.
@@ -186,10 +186,13 @@ fn the_guide_leads_to_a_confirmed_withdrawal() {
     let all_digits = machines.create_cards();
     machines.set_up_server(&node, &cluster, &destination);
     machines.sign_charter(&all_digits);
-    assert!(!machines.server.try_run("strongroom check").status.success(), "nothing runs yet");
+    assert!(
+        !machines.server.try_run("strongroom-server check").status.success(),
+        "nothing runs yet"
+    );
     let pin = machines.found();
     machines.start(&pin);
-    let checked = machines.server.run(&command("strongroom check", &[]));
+    let checked = machines.server.run(&command("strongroom-server check", &[]));
     assert!(checked.contains("the server talks to all 4"), "{checked}");
     let created = machines.create_wallet();
 

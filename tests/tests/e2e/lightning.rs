@@ -85,7 +85,7 @@ impl House {
     /// Runs `strongroom lightning` for the node's wallet, and returns what it says.
     fn command(&self, name: &str, arguments: &[&str]) -> Value {
         let desk = &self.strongroom.desk;
-        let mut command = desk.programs.server();
+        let mut command = desk.programs.cli();
         command.args(["lightning", name, &self.custody.wallet]).args(arguments);
         command.arg("--config").arg(desk.institution.initiator.config(&desk.url));
         let output = command.output().unwrap();

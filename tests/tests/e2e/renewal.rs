@@ -32,9 +32,8 @@ fn run(command: &mut Command) -> Vec<u8> {
     output.stdout
 }
 
-/// Runs `strongroom identity`.
-fn identity(strongroom: &Deployment, arguments: &[&str], config: &Path) -> Value {
-    let mut command = strongroom.desk.programs.server();
+/// Runs the `identity` command of a binary.
+fn identity(mut command: Command, arguments: &[&str], config: &Path) -> Value {
     command.arg("identity").args(arguments).arg("--config").arg(config);
     serde_json::from_slice(&run(&mut command)).unwrap()
 }
@@ -44,7 +43,7 @@ fn server_keys(strongroom: &Deployment) -> (TlsKey, OpenLogKeys) {
     DataDirectory::open(&strongroom.server.data).unwrap().keys(&passphrase).unwrap()
 }
 
-/// Runs `strongroom backup` or `strongroom restore`.
+/// Runs `strongroom-server backup` or `strongroom-server restore`.
 fn with_backup(strongroom: &Deployment, word: &str) {
     let mut command = strongroom.desk.programs.server();
     command.arg(word).arg(strongroom.root.join("backup"));
@@ -54,7 +53,8 @@ fn with_backup(strongroom: &Deployment, word: &str) {
 /// Creates new keys, backs them up, and lets every signer accept only the new key for TLS.
 fn renew_and_pin(strongroom: &Deployment) {
     let config = strongroom.server.folder.join("strongroom.toml");
-    let tls_key = text(&identity(strongroom, &["renew"], &config), "tls_public_key");
+    let tls_key =
+        text(&identity(strongroom.desk.programs.server(), &["renew"], &config), "tls_public_key");
     with_backup(strongroom, "backup");
     for signer in &strongroom.signers {
         let mut pin = strongroom.desk.programs.signer();
@@ -70,7 +70,7 @@ fn propose_and_approve(strongroom: &Deployment) {
     let settings = format!("server = '{}'\ntoken_file = '{token_file}'\n", desk.url);
     write_durably(&config, settings.as_bytes(), Existing::Keep).unwrap();
     let public_keys = strongroom.server.data.join("server.json").display().to_string();
-    let proposed = identity(strongroom, &["propose", &public_keys], &config);
+    let proposed = identity(strongroom.desk.programs.cli(), &["propose", &public_keys], &config);
     desk.approve(&text(&proposed, "proposal"));
 }
 

@@ -75,14 +75,14 @@ impl House {
         Payment { custody, destination, amount: amount / 10, fee_cap }
     }
 
-    /// Runs `strongroom ledger …` on the server's data.
+    /// Runs `strongroom-server ledger …` on the server's data.
     fn ledger(&self, words: &[&str]) -> Command {
         let mut command = self.strongroom.desk.programs.server();
         command.arg("ledger").args(words).arg("--config").arg(self.strongroom.server.config());
         command
     }
 
-    /// Runs `strongroom backup` or `strongroom restore`.
+    /// Runs `strongroom-server backup` or `strongroom-server restore`.
     fn with_backup(&self, word: &str) -> String {
         let mut command = self.strongroom.desk.programs.server();
         must(
@@ -172,7 +172,7 @@ fn a_restored_log_is_refused_until_a_signers_copy_completes_it() {
     assert!(house.head().position < whole.position);
     let error = house.strongroom.server.refuses();
     assert!(error.contains("restored older copy"), "{error}");
-    assert!(error.contains("strongroom ledger recover"), "{error}");
+    assert!(error.contains("strongroom-server ledger recover"), "{error}");
 
     // A whole disk was restored, so only the signers know that the log is too short, even after their own restart.
     std::fs::remove_file(house.strongroom.server.data.join("checkpoint")).unwrap();
@@ -253,7 +253,7 @@ impl House {
     fn sign(&self, draft: &Path, approver: usize) -> PathBuf {
         let person = &self.strongroom.desk.institution.approvers[approver];
         let out = draft.with_extension(format!("signature-{approver}"));
-        let mut sign = self.strongroom.desk.programs.server();
+        let mut sign = self.strongroom.desk.programs.cli();
         sign.args(["ledger", "resumption", "sign", "--draft"]).arg(draft);
         sign.arg("--config").arg(person.config(&self.strongroom.desk.url)).arg("--out").arg(&out);
         assert!(must(&mut sign).contains("resumption"));

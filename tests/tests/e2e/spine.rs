@@ -173,7 +173,7 @@ fn assert_no_secret_was_shown(seen: &BTreeSet<Vec<u8>>, heard: &[String], canari
         String::from_utf8_lossy(path).rsplit('/').next().unwrap_or_default().to_owned()
     };
     let programs: BTreeSet<_> = seen.iter().map(|line| program(line)).collect();
-    for wanted in ["strongroom", "strongroom-signer", "strongroom-replay"] {
+    for wanted in ["strongroom", "strongroom-server", "strongroom-signer", "strongroom-replay"] {
         assert!(programs.contains(wanted), "{wanted} was to be seen among {programs:?}");
     }
     for (source, canary) in canaries {

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::Result;
 use clap::Subcommand;
 use serde_json::json;
-use strongroom_client::{Say, read_file};
+use strongroom_cli::{Say, read_file};
 use strongroom_domain::PersonId;
 use strongroom_secrets::{Existing, make_private_folder, write_durably};
 use strongroom_service::clock;

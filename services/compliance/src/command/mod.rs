@@ -10,7 +10,7 @@ use std::path::PathBuf;
 use anyhow::Result;
 use clap::{Parser, Subcommand};
 use serde_json::json;
-use strongroom_client::{Say, read_file};
+use strongroom_cli::{Say, read_file};
 
 use self::{cases::CaseCommand, personal_data::DataCommand, travel::TravelCommand};
 use crate::{

@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use clap::{Args, Subcommand};
 use serde_json::json;
-use strongroom_client::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
+use strongroom_cli::{ExtraUserConfigFile, Say, parse_label, read_file, read_json};
 use strongroom_domain::{
     ClientId, LogId, PersonId, SubjectId, Timestamp, approval_key::Evidence, policy::Label,
     subjects::Purpose,

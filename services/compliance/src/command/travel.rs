@@ -10,7 +10,7 @@ use clap::{Args, Subcommand};
 use rcgen::{CertificateParams, KeyPair};
 use serde_json::json;
 use strongroom_chains::parse_address;
-use strongroom_client::{Say, read_json};
+use strongroom_cli::{Say, read_json};
 use strongroom_domain::{Address, Asset, ClientId, Network, TransferId};
 use strongroom_secrets::{Existing, read_secret, write_durably};
 

@@ -9,7 +9,7 @@ use std::{
 
 use anyhow::Result;
 use serde::Deserialize;
-use strongroom_client::{cant_read, read_file};
+use strongroom_cli::{cant_read, read_file};
 use strongroom_domain::{Asset, Digest, Network, PersonId, charter::Role, policy::Label};
 use strongroom_follower::VerifiedLog;
 use strongroom_keystore::{KeyStores, Sealing, TokenConfig, VaultConfig};

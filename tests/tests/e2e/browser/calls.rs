@@ -109,7 +109,7 @@ fn request_swap(house: &House, custody: &Custody, contract: &str) -> String {
     let desk = &house.strongroom.desk;
     let output = desk
         .programs
-        .server()
+        .cli()
         .args(["wallet", "pay", "2", contract, "--call", "swap", "--value", "least=1.5"])
         .args(["--wallet", &custody.wallet, "--account", &custody.account, "--config"])
         .arg(desk.institution.initiator.config(&desk.url))

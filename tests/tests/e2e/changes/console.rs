@@ -36,7 +36,7 @@ impl House {
     }
 
     fn console_at(&self, server: &str, person: &Person, arguments: &[&str]) -> CommandOutput {
-        let mut command = self.strongroom.desk.programs.server();
+        let mut command = self.strongroom.desk.programs.cli();
         command.args(arguments).arg("--config").arg(person.config(server));
         let output = command.output().unwrap();
         let answers = serde_json::Deserializer::from_slice(&output.stdout).into_iter();

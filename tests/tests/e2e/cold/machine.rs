@@ -171,7 +171,7 @@ pub(super) fn show_signed(desk: &Desk, transfer: &str, psbt: &Path) {
 
 /// `strongroom …` as the initiator.
 fn server(desk: &Desk, arguments: &[&str]) -> Command {
-    let mut command = desk.programs.server();
+    let mut command = desk.programs.cli();
     command.args(arguments).arg("--config");
     command.arg(desk.institution.initiator.config(&desk.url)).stdin(Stdio::null());
     command

@@ -97,7 +97,7 @@ pub(crate) fn psbt(house: &Deployment, arguments: &[&str]) -> Result<Value, Stri
 }
 
 pub(crate) fn command(house: &Deployment, arguments: &[&str]) -> Result<Value, String> {
-    let mut command = house.desk.programs.server();
+    let mut command = house.desk.programs.cli();
     command.args(arguments);
     command.arg("--config").arg(house.desk.institution.initiator.config(&house.desk.url));
     let done = command.stdin(Stdio::null()).output().unwrap();

@@ -1,0 +1,105 @@
+//! The list of `strongroom`'s commands.
+
+use anyhow::Result;
+use clap::{Parser, Subcommand};
+use strongroom_secrets::LogOutput;
+
+use crate::{
+    Approve, KeyCommand, LightningCommand, PriceCommand, PsbtCommand, ReservesRequest, Say,
+    SignerCommand, VisitCommand, WalletCommand, WithUserConfig, card, charter::CharterCommand,
+    demo, explain_refusal, follow, identity::IdentityCommand, invite::Invite,
+    policy::PolicyCommand, resumption::LedgerCommand, wait_for,
+};
+
+/// Request and approve withdrawals, and manage wallets, keys and policies on a Strongroom server.
+#[derive(Parser)]
+#[command(name = "strongroom", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+pub struct CliArguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Show a proposal, and sign your answer.
+    Approve(Approve),
+    /// Create and replace wallets, ask for payments, and export descriptors of multisig wallets.
+    Wallet(WithUserConfig<WalletCommand>),
+    /// Show what the institution's own Lightning node can pay, and open and close its channels.
+    Lightning(WithUserConfig<LightningCommand>),
+    /// Carry transactions of multisig wallets to cosigners without a network, and back.
+    Psbt(WithUserConfig<PsbtCommand>),
+    /// Carry the log to signers without a network, and their answers back.
+    Visit(WithUserConfig<VisitCommand>),
+    /// Prepare your own computer for approving.
+    #[command(subcommand)]
+    Approver(card::ApproverCommand),
+    /// Create an invitation with which a person signs in for the first time. Prints its hash, which the
+    /// charter or a proposal must contain.
+    Invite(Invite),
+    /// Approval keys of people, and changes of the signers that hold a custody key.
+    Key(WithUserConfig<KeyCommand>),
+    /// Quarantine, release, enrol and retire signers.
+    Signer(WithUserConfig<SignerCommand>),
+    /// Sign prices.
+    #[command(subcommand)]
+    Price(PriceCommand),
+    /// Run a whole institution on this machine, with withdrawals on test chains. Needs the package strongroom-demo.
+    Demo(demo::Demo),
+    /// Check and propose policies.
+    #[command(subcommand)]
+    Policy(PolicyCommand),
+    /// Prove that wallets hold what clients are owed.
+    #[command(subcommand)]
+    Reserves(ReservesRequest),
+    /// Review and sign the charter, with which a log begins.
+    #[command(subcommand)]
+    Charter(CharterCommand),
+    /// Review and sign a rollback of the log.
+    #[command(subcommand)]
+    Ledger(LedgerCommand),
+    /// Propose the server's new log keys, such as after a breach.
+    #[command(subcommand)]
+    Identity(IdentityCommand),
+}
+
+impl CliArguments {
+    /// Runs the command. Its error is a message for the user.
+    pub fn run(self, say: &mut Say<'_>) -> Result<()> {
+        if matches!(self.command, Command::Price(_) | Command::Approve(_)) {
+            log_warnings();
+        }
+        self.command.run(say).map_err(explain_refusal)
+    }
+}
+
+impl Command {
+    fn run(self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Approve(approve) if approve.follow => wait_for(follow(&approve)),
+            Self::Approve(approve) => approve.run(say),
+            Self::Wallet(wallet) => wallet.command.run(&wallet.config, say),
+            Self::Lightning(lightning) => lightning.command.run(&lightning.config, say),
+            Self::Psbt(psbt) => psbt.command.run(&psbt.config, say),
+            Self::Visit(visit) => visit.command.run(&visit.config, say),
+            Self::Approver(card::ApproverCommand::New(new)) => new.run(say),
+            Self::Invite(invite) => invite.run(say),
+            Self::Key(key) => key.command.run(&key.config, say),
+            Self::Signer(signer) => signer.command.run(&signer.config, say),
+            Self::Price(PriceCommand::Follow(prices)) => prices.run(),
+            Self::Demo(demo) => demo.run(),
+            Self::Policy(policy) => policy.run(say),
+            Self::Reserves(reserves) => reserves.run(say),
+            Self::Charter(charter) => charter.run(say),
+            Self::Ledger(LedgerCommand::Resumption(resumption)) => resumption.run(say),
+            Self::Identity(identity) => identity.run(say),
+        }
+    }
+}
+
+/// Logs warnings to standard error, for commands that have no `[log]` settings.
+pub fn log_warnings() {
+    let subscriber = tracing_subscriber::fmt().with_max_level(tracing::Level::WARN);
+    // Tests run several commands in one process. Only the first one can start logging.
+    let _ = subscriber.with_writer(|| LogOutput).try_init();
+}

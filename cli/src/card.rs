@@ -1,0 +1,154 @@
+//! Cards: the public keys that signers and approvers give to whoever writes the charter. `strongroom approver new`
+//! creates an approver's card, and all that they need on their own computer.
+
+use std::{
+    fs::{self, Permissions},
+    os::unix::fs::PermissionsExt as _,
+    path::{self, Path, PathBuf},
+};
+
+use anyhow::{Result, bail};
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use strongroom_credentials::{
+    Invitation, Program, SecretId, TokenText,
+    approval_key::{ApprovalKey, PublicKey},
+};
+use strongroom_domain::{Digest, PersonId, charter::card_digits, policy::Label};
+use strongroom_secrets::{Existing, make_private_folder, read_new_passphrase, write_durably};
+
+use crate::{Say, UserConfigFile, cant_write, parse_label};
+
+/// An approver's public data, in the file `NAME.card`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ApproverCard {
+    /// The approver's ID in the log.
+    pub id: PersonId,
+    /// Their name, which stays out of the log.
+    pub name: Label,
+    /// Their approval key.
+    pub key: PublicKey,
+    /// The hash of the invitation with which they first sign in.
+    pub invitation_sha256: Digest,
+}
+
+/// The digits that people compare. They cover the invitation, because whoever has it can sign in as this person.
+pub(crate) fn approver_digits(id: PersonId, keys: &[&[u8]], invitation: Option<Digest>) -> String {
+    let mut parts = keys.to_vec();
+    parts.extend(invitation.as_ref().map(|hash| hash.as_bytes().as_slice()));
+    card_digits(id.0, &parts)
+}
+
+#[derive(Subcommand)]
+pub(crate) enum ApproverCommand {
+    /// Create your approval key, API token, invitation and configuration, and write NAME.card for the charter.
+    New(ApproverNew),
+}
+
+#[derive(Args)]
+pub(crate) struct ApproverNew {
+    /// Your name: 1 to 40 of a-z, 0-9 and -.
+    #[arg(value_parser = parse_label)]
+    name: Label,
+    /// The server's URL. The server doesn't have to exist yet.
+    #[arg(long, default_value = "http://127.0.0.1:3008")]
+    server: String,
+    /// File with the passphrase that encrypts the key, best on a removable medium. Its mode must be 0600. Default: a
+    /// random one beside the key.
+    #[arg(long)]
+    passphrase_file: Option<PathBuf>,
+    #[command(flatten)]
+    config: UserConfigFile,
+}
+
+impl ApproverNew {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let name = &self.name;
+        if !name.is_id() {
+            bail!("`{name}` can't be the name of a file: use 1 to 40 of a-z, 0-9 and -");
+        }
+        let config = path::absolute(self.config.path()?)?;
+        let folder = config.with_file_name(format!("strongroom-{name}"));
+        let card_file = PathBuf::from(format!("{name}.card"));
+        // A charter may have the key already, so nothing is replaced.
+        if let Some(path) = [&config, &folder, &card_file].into_iter().find(|path| path.exists()) {
+            bail!("{} exists: move it away if no charter has its key", path.display());
+        }
+        let card = self.create(&config, &folder, &card_file).inspect_err(|_| {
+            // Nobody knows the key yet. The first error is the one to report.
+            let _ = fs::remove_file(&config);
+            let _ = fs::remove_dir_all(&folder);
+        })?;
+        let key = card.key.public_key.as_slice();
+        let digits = approver_digits(card.id, &[key], Some(card.invitation_sha256));
+        if self.passphrase_file.is_none() {
+            say.text(
+                "Warning: the passphrase is stored beside your approval key, so anyone who copies that \
+                 directory can approve as you. For real funds, move it to a removable medium, and change \
+                 `passphrase_file` in your settings.\n",
+            )?;
+        }
+        say.text(&format!(
+            "Wrote {card_file}. Give it to whoever sets up the server. Its digits are {digits}\n\
+             Your settings are in {config}, and your secrets in {folder}.\n\
+             Once the server runs, sign in at {server}/enrol#SECRET, with the text of the file \
+             `invitation` there as SECRET.\n",
+            card_file = card_file.display(),
+            config = config.display(),
+            folder = folder.display(),
+            server = self.server.trim_end_matches('/'),
+        ))
+    }
+
+    /// Writes the card last, so that no card exists without its secrets.
+    fn create(&self, config: &Path, folder: &Path, card_file: &Path) -> Result<ApproverCard> {
+        make_private_folder(folder)?;
+        let own_passphrase = folder.join("passphrase");
+        if self.passphrase_file.is_none() {
+            write_random_secret(&own_passphrase)?;
+        }
+        let passphrase_file =
+            path::absolute(self.passphrase_file.as_ref().unwrap_or(&own_passphrase))?;
+        let key_file = folder.join("key");
+        let key = ApprovalKey::create(&key_file, &read_new_passphrase(&passphrase_file)?)?;
+        // The token never leaves this computer except in requests. `charter sign` passes its hash on.
+        let token_file = folder.join("token");
+        let (token, _) = TokenText::generate();
+        write_durably(&token_file, token.expose().as_bytes(), Existing::Keep)?;
+        let [invitation, _] = Invitation::pair();
+        let secret = invitation.text();
+        write_durably(&folder.join("invitation"), secret.expose().as_bytes(), Existing::Keep)?;
+        let id = random_person();
+        let settings = toml::to_string(&serde_json::json!({
+            "server": self.server,
+            "person": id,
+            "token_file": token_file,
+            "key_file": key_file,
+            "passphrase_file": passphrase_file,
+        }))?;
+        write_durably(config, settings.as_bytes(), Existing::Keep)?;
+        let invitation_sha256 = invitation.hash(Program::Custody);
+        let card = ApproverCard { id, name: self.name.clone(), key, invitation_sha256 };
+        let json = serde_json::to_vec_pretty(&serde_json::json!({ "approver": card }))?;
+        write_public(card_file, &json, Existing::Keep)?;
+        Ok(card)
+    }
+}
+
+/// Writes 256 random bits in hex to a new file with mode 0600.
+pub fn write_random_secret(path: &Path) -> Result<()> {
+    Ok(write_durably(path, SecretId::generate().expose().as_bytes(), Existing::Keep)?)
+}
+
+/// Writes a file that has no secret, and that other users must read.
+pub fn write_public(path: &Path, bytes: &[u8], existing: Existing) -> Result<()> {
+    write_durably(path, bytes, existing)?;
+    fs::set_permissions(path, Permissions::from_mode(0o644))
+        .map_err(|error| cant_write(path, error))
+}
+
+/// Random (UUIDv4), so that the id says nothing about the person.
+pub fn random_person() -> PersonId {
+    PersonId(uuid::Builder::from_random_bytes(rand::random()).into_uuid())
+}

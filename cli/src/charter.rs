@@ -1,0 +1,183 @@
+//! `strongroom charter`: an approver reviews and signs the draft of a log's first entry. `strongroom-server charter`
+//! writes the draft, and collects the signatures.
+
+use std::{
+    collections::BTreeMap,
+    fmt::Write as _,
+    path::{Path, PathBuf},
+};
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use strongroom_credentials::{TokenId, TokenParts};
+use strongroom_domain::{
+    Bytes, Digest, LogId, PersonId, Refusal, Rule,
+    approval_key::Evidence,
+    charter::{CharterText, FoundingSignature, Person},
+    policy::Label,
+    statement,
+};
+use strongroom_secrets::{Existing, read_secret_text};
+
+use crate::{
+    OpenApprovalKey, Say, UserConfigFile, cant_read,
+    card::{approver_digits, write_public},
+    read_json,
+};
+
+#[derive(Subcommand)]
+pub(crate) enum CharterCommand {
+    /// Print the text that each approver signs, and the digits of all cards.
+    Show {
+        /// The draft.
+        draft: PathBuf,
+    },
+    /// Show a draft, and sign it as one of its approvers.
+    Sign(Sign),
+}
+
+#[derive(Args)]
+pub(crate) struct Sign {
+    /// The draft.
+    draft: PathBuf,
+    /// Where to write the signature. Default: NAME.signature.
+    #[arg(long)]
+    out: Option<PathBuf>,
+    /// Don't ask for confirmation. Only for scripts: read the charter before you sign.
+    #[arg(long)]
+    yes: bool,
+    #[command(flatten)]
+    config: UserConfigFile,
+}
+
+/// The file `draft.json`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct DraftFile {
+    /// What approvers sign.
+    pub charter: CharterText,
+    /// The names of people with a card. Nobody signs them, and the log doesn't get them.
+    pub names: BTreeMap<PersonId, Label>,
+}
+
+/// The file `NAME.signature`.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SignatureFile {
+    /// The approver's signature of the draft.
+    pub founding: FoundingSignature,
+    token: Option<SignedTokenHash>,
+}
+
+/// An API token that an approver created on their own computer, without its secret. Their approval key signs it, so
+/// whoever carries the file can't put another token in.
+#[derive(Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct SignedTokenHash {
+    id: String,
+    sha256: Digest,
+    signature: Bytes,
+}
+
+impl CharterCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
+            Self::Sign(sign) => sign.run(say),
+        }
+    }
+}
+
+impl DraftFile {
+    /// The founding statement, and the digits of everybody who has keys in it.
+    pub fn text(&self) -> String {
+        let mut text = statement::founding(&self.charter);
+        text.push_str("\nCompare these digits with the owner of each card, by telephone:\n");
+        for signer in &self.charter.signers {
+            let name = signer.label.as_ref().map(ToString::to_string).unwrap_or_default();
+            let _ = writeln!(text, "  {}  signer {} {name}", signer.card_digits(), signer.id);
+        }
+        for person in self.charter.people.iter().filter(|person| !person.approval_keys.is_empty()) {
+            let keys: Vec<_> =
+                person.approval_keys.iter().map(|key| key.public().as_slice()).collect();
+            let digits = approver_digits(person.id, &keys, person.invitation);
+            let name = self.names.get(&person.id).map(ToString::to_string).unwrap_or_default();
+            let _ = writeln!(text, "  {digits}  person {} {name}", person.id);
+        }
+        text
+    }
+}
+
+impl Sign {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let draft: DraftFile = read_json(&self.draft)?;
+        let config = self.config.read()?;
+        let person = config.person_id()?;
+        let approval_key = config.approval_key()?;
+        let key = approval_key.public().public().clone();
+        let entry = draft.charter.people.iter().find(|entry| entry.id == person);
+        if entry.and_then(|entry| entry.approval_key(&key)).is_none() {
+            let reason = format!("the draft doesn't contain this key for {person}");
+            return Err(Refusal::new(Rule::ApprovalKeyUnknown, reason).into());
+        }
+        if self.yes {
+            say.text(&draft.text())?;
+        } else {
+            say.confirm(&draft.text(), "sign")?;
+        }
+        let signature = approval_key.sign(&statement::founding(&draft.charter))?;
+        // An approver without a card has no token yet, and gets one from `strongroom-server token issue`.
+        let token_file = config.token_file.filter(|path| path.exists());
+        let token =
+            token_file.map(|path| SignedTokenHash::new(&path, draft.charter.log, &approval_key));
+        let founding = FoundingSignature { person, key, signature };
+        let file = SignatureFile { founding, token: token.transpose()? };
+        // Somebody else wrote the name, so it must not be a path.
+        let name = draft.names.get(&person).filter(|name| name.is_id());
+        let name = name.map_or_else(|| person.to_string(), ToString::to_string);
+        let out = self.out.clone().unwrap_or_else(|| format!("{name}.signature").into());
+        write_public(&out, &serde_json::to_vec_pretty(&file)?, Existing::Replace)?;
+        say.text(&format!("\nWrote {}. Give it to whoever sets up the server.\n", out.display()))
+    }
+}
+
+fn token_statement(log: LogId, id: &str, sha256: Digest) -> String {
+    format!(
+        "Strongroom token statement, version 1\n\n\
+         My API token for the log {log} has the id {id}, and its secret has the SHA-256 {sha256}.\n"
+    )
+}
+
+impl SignedTokenHash {
+    fn new(token_file: &Path, log: LogId, key: &OpenApprovalKey) -> Result<Self> {
+        let token = TokenParts::read(read_secret_text(token_file)?.expose());
+        let token = token.ok_or_else(|| cant_read(token_file, "expected an API token"))?;
+        let id = token.id.to_string();
+        let sha256 = token.digest();
+        let signature = key.sign(&token_statement(log, &id, sha256))?;
+        Ok(Self { id, sha256, signature })
+    }
+}
+
+impl SignatureFile {
+    /// Returns the approver's token, if they have one, and their entry in the charter.
+    /// Fails unless a key that the charter has for them signed it.
+    pub fn checked_token<'a>(
+        &self,
+        charter: &'a CharterText,
+    ) -> Result<Option<(TokenParts, &'a Person)>> {
+        let Some(token) = &self.token else { return Ok(None) };
+        let person = self.founding.person;
+        let text = token_statement(charter.log, &token.id, token.sha256);
+        let evidence = Evidence::Signature { signature: token.signature.clone() };
+        let entry = charter.people.iter().find(|entry| entry.id == person).filter(|entry| {
+            entry.approval_key(&self.founding.key).is_some_and(|key| key.verify(&text, &evidence))
+        });
+        let (Some(entry), Some(id)) = (entry, TokenId::parse(&token.id)) else {
+            let reason = format!("{person} has not signed this API token for this draft");
+            return Err(Refusal::new(Rule::CharterSignature, reason).into());
+        };
+        Ok(Some((TokenParts::new(id, token.sha256), entry)))
+    }
+}

@@ -1,0 +1,567 @@
+//! `strongroom approve --follow`: a program that approves the payouts and bookings that the institution's accounting
+//! system has ordered. It compares the order with the entry of the log that opened the proposal.
+//!
+//! The program needs no copy of the log. The statement that it signs names the proposal and the hash of that entry, and
+//! signers accept a signature only over the statement that they compute from their own log. So if the server shows
+//! another entry, the signature is worthless. Nothing else that the server says decides anything.
+//!
+//! Approvals that are ready at the same time are signed together. Each one that doesn't count that way, for whatever
+//! reason, is then signed alone. So one bad proposal stops no other.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    iter,
+    pin::pin,
+    time::Duration,
+};
+
+use anyhow::{Context as _, Result, anyhow, ensure};
+use futures::{
+    StreamExt as _,
+    future::{AbortHandle, abortable},
+    stream::FuturesUnordered,
+};
+use serde_json::{Value, json};
+use strongroom_api_types::{OpenProposal, RequestTransaction, RequestedCall};
+use strongroom_chains::{Payable, payable};
+use strongroom_domain::{
+    Event, Intent, MAX_TOGETHER, ProposalId, Recorded, Stream, TransferId,
+    call::{Call, Function},
+    policy::Label,
+    proposal::{Booking, ProposalEvent, Subject},
+    statement::Answer,
+};
+use strongroom_eventlog::{EntryRef, Head, Payload, leaf_hash};
+use strongroom_http::{direct_client, read_body};
+use strongroom_secrets::{confidential_url, outlive_terminal};
+use tokio::{
+    sync::{Semaphore, mpsc, oneshot},
+    time::sleep,
+};
+
+use crate::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClient};
+
+/// The pause between two looks for new proposals.
+const POLL_PAUSE: Duration = Duration::from_millis(250);
+/// How long an approval waits for others, so that one signature covers them.
+const GATHER_PAUSE: Duration = Duration::from_millis(20);
+/// The pause after the first failed attempt to answer a proposal. It doubles with each further one.
+const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
+const MAX_RETRY_PAUSE: Duration = Duration::from_mins(1);
+/// The longest time for the accounting system's answer.
+const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Three times the size of the largest booking.
+const MAX_ORDER_BYTES: usize = 256 * 1024;
+/// The most proposals that the program works on.
+const MAX_WAITING: usize = 100_000;
+const MAX_PARALLEL_ATTEMPTS: usize = 32;
+
+/// Answers proposals until the process ends. Nothing is stored: after a restart, the program finds on the server what
+/// it hasn't answered.
+pub async fn follow(arguments: &Approve) -> Result<()> {
+    outlive_terminal().context("can't ignore the end of the terminal")?;
+    let accounting = AccountingSystem::at(arguments.ask.as_deref().unwrap_or_default())?;
+    let config = arguments.config.read()?;
+    let server = config.connect()?;
+    let key = config.approval_key()?;
+    let own_id = server.get("/me").await?.get("person").cloned().unwrap_or_default();
+    let (ready, ready_approvals) = mpsc::channel(MAX_TOGETHER);
+    let program = ApprovingProgram {
+        ready,
+        server,
+        key,
+        own_id,
+        accounting,
+        first_attempts: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
+        retries: Semaphore::new(MAX_PARALLEL_ATTEMPTS),
+    };
+    tokio::select! {
+        ended = program.run() => ended,
+        ended = program.sign_ready(ready_approvals) => ended,
+    }
+}
+
+/// A proposal that agrees with its order.
+struct ReadyApproval {
+    proposal: ProposalId,
+    /// The entry that was compared with the order.
+    opened_at: Head,
+    /// Is told if the server has recorded the approval, and is dropped otherwise.
+    recorded: oneshot::Sender<()>,
+}
+
+struct ApprovingProgram {
+    server: ServerClient,
+    key: OpenApprovalKey,
+    own_id: Value,
+    accounting: AccountingSystem,
+    first_attempts: Semaphore,
+    /// Retries have slots of their own, so that proposals without an order don't delay new ones.
+    retries: Semaphore,
+    ready: mpsc::Sender<ReadyApproval>,
+}
+
+impl ApprovingProgram {
+    async fn run(&self) -> Result<()> {
+        // The proposals that are being answered, and those whose answer the reports don't show yet.
+        let mut taken = BTreeMap::<ProposalId, AbortHandle>::new();
+        let mut answering = FuturesUnordered::new();
+        let mut listing = pin!(self.next_waiting());
+        let mut last_error = String::new();
+        loop {
+            let listed = tokio::select! {
+                listed = &mut listing => listed,
+                Some(_) = answering.next() => continue,
+            };
+            listing.set(self.next_waiting());
+            let waiting = match listed {
+                Ok(waiting) => waiting,
+                Err(error) => {
+                    if remember_error(&error, &mut last_error) {
+                        tracing::warn!(%error, "can't read the open proposals");
+                    }
+                    continue;
+                }
+            };
+            last_error.clear();
+            taken.retain(|proposal, attempts| {
+                let still_waits = waiting.contains(proposal);
+                if !still_waits {
+                    attempts.abort();
+                }
+                still_waits
+            });
+            for proposal in waiting {
+                taken.entry(proposal).or_insert_with(|| {
+                    let (attempts, handle) = abortable(self.retry_until_answered(proposal));
+                    answering.push(attempts);
+                    handle
+                });
+            }
+        }
+    }
+
+    /// Pauses, and then returns the transfers and bookings that wait for this program's answer.
+    async fn next_waiting(&self) -> Result<BTreeSet<ProposalId>> {
+        sleep(POLL_PAUSE).await;
+        let mut waiting = BTreeSet::new();
+        let mut after = 0;
+        loop {
+            let page = self.server.get(&format!("/approvals?limit=500&after={after}")).await?;
+            waiting.extend(list(&page, "items").filter_map(|row| self.id_if_waiting(row)));
+            // The rest gets its turn when these are answered. A stolen server could list proposals without an end.
+            match page.get("next").and_then(Value::as_u64) {
+                Some(next) if waiting.len() < MAX_WAITING => after = next,
+                Some(_) | None => return Ok(waiting),
+            }
+        }
+    }
+
+    fn id_if_waiting(&self, proposal: &Value) -> Option<ProposalId> {
+        let key = json!(self.key.public().public());
+        let has_answered = list(proposal, "answers").any(|answer| answer.get("key") == Some(&key));
+        let is_asked = list(proposal, "group").any(|person| *person == self.own_id);
+        let is_order = matches!(proposal.get("kind")?.as_str()?, "transfer" | "book");
+        let id = proposal.get("proposal")?.as_str()?.parse().ok()?;
+        (is_order && is_asked && !has_answered).then_some(id)
+    }
+
+    /// Tries again until the server has recorded an answer.
+    async fn retry_until_answered(&self, proposal: ProposalId) {
+        let mut slots = &self.first_attempts;
+        let mut pause = MIN_RETRY_PAUSE;
+        let mut last_error = String::new();
+        loop {
+            let slot = slots.acquire().await;
+            let Err(error) = self.answer(proposal).await else { return };
+            drop(slot);
+            if remember_error(&error, &mut last_error) {
+                tracing::warn!(%proposal, %error, "not answered: trying again later");
+            }
+            sleep(pause).await;
+            pause = pause.saturating_mul(2).min(MAX_RETRY_PAUSE);
+            slots = &self.retries;
+        }
+    }
+
+    async fn answer(&self, proposal: ProposalId) -> Result<()> {
+        let approval = CheckedStatement::read(&self.server, proposal, Answer::Approve).await?;
+        let opened_at = approval.opened_at()?;
+        let subject = self.subject(approval.proposal(), opened_at).await?;
+        let reference = reference_of(&subject).context("it has no reference, so no order")?;
+        let order = self.accounting.order(reference).await;
+        let order = order.map_err(|error| anyhow!("the accounting system: {error}"))?;
+        let difference = first_difference(&subject, &order)
+            .map_err(|error| anyhow!("the accounting system's answer is not an order: {error}"))?;
+        let Some(field) = difference else {
+            let (recorded, was_recorded) = oneshot::channel();
+            self.ready.send(ReadyApproval { proposal, opened_at, recorded }).await?;
+            if was_recorded.await.is_ok() {
+                return Ok(());
+            }
+            return approval.send_signed(&self.server, &self.key).await.map(drop);
+        };
+        tracing::error!(%proposal, %reference, field, "the proposal differs from its order");
+        // This is a second text, so the server could make it name another entry than the one that was compared.
+        let refusal = CheckedStatement::read(&self.server, proposal, Answer::Decline).await?;
+        ensure!(refusal.opened_at()? == opened_at, "the server's statements name two entries");
+        refusal.send_signed(&self.server, &self.key).await.map(drop)
+    }
+
+    /// Signs the approvals that are ready together, until the process ends.
+    async fn sign_ready(&self, mut approvals: mpsc::Receiver<ReadyApproval>) -> Result<()> {
+        let mut last_error = String::new();
+        loop {
+            let mut ready = vec![approvals.recv().await.context("the program has ended")?];
+            sleep(GATHER_PAUSE).await;
+            ready.extend(iter::from_fn(|| approvals.try_recv().ok()).take(MAX_TOGETHER - 1));
+            if ready.len() > 1
+                && let Err(error) = self.approve_together(ready).await
+                && remember_error(&error, &mut last_error)
+            {
+                tracing::info!(%error, "not approved together: approving each alone");
+            }
+        }
+    }
+
+    async fn approve_together(&self, ready: Vec<ReadyApproval>) -> Result<()> {
+        let proposals: Vec<_> = ready.iter().map(|approval| approval.proposal).collect();
+        let statement = CheckedList::read(&self.server, &proposals).await?;
+        // This is a second text, so the server could make it name other entries than those that were compared.
+        let was_compared = |listed: &(ProposalId, Head)| {
+            ready.iter().any(|approval| (approval.proposal, approval.opened_at) == *listed)
+        };
+        ensure!(
+            statement.listed().iter().all(was_compared),
+            "the server's statements name two entries"
+        );
+        let response = statement.send_signed(&self.server, &self.key).await?;
+        let approved: BTreeSet<_> = list(&response, "approved").filter_map(Value::as_str).collect();
+        for ReadyApproval { proposal, recorded, .. } in ready {
+            if approved.contains(proposal.to_string().as_str()) {
+                // Nobody listens any more if the proposal has left the list of open ones.
+                let _ = recorded.send(());
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads from the entry `opened_at` what the proposal asks.
+    async fn subject(&self, proposal: ProposalId, opened_at: Head) -> Result<Subject> {
+        let after = opened_at.position.previous().unwrap_or_default();
+        let page = self.server.get(&format!("/events?limit=1&after={after}")).await?;
+        let bytes = |pointer: &str| {
+            let text = page.pointer(pointer).and_then(Value::as_str);
+            text.map(str::as_bytes).context("the server doesn't have the statement's entry")
+        };
+        let entry_bytes = bytes("/items/0/entry")?;
+        let payload = bytes("/items/0/payload")?;
+        let entry = EntryRef::parse(entry_bytes)?;
+        let head = Head { position: entry.position, leaf: leaf_hash(entry_bytes) };
+        ensure!(head == opened_at, "the server shows another entry than the statement names");
+        let payload_root = Payload::parse(payload)?.root();
+        ensure!(payload_root == entry.payload_root, "the server shows a false payload");
+        let events = Recorded::read(&entry, head.leaf, payload)?.events;
+        // An entry can open several proposals, but the signature counts only for the statement's.
+        let subject = events.into_iter().find_map(|(stream, event)| {
+            let Event::Proposal(ProposalEvent::Opened(opened)) = event else { return None };
+            (stream == Stream::Proposal(proposal)).then_some(opened.subject)
+        });
+        subject.context("the statement's entry doesn't open this proposal")
+    }
+}
+
+/// Remembers an error, and returns `true` unless it was also the last one. So a lasting error is logged once.
+fn remember_error(error: &anyhow::Error, last_error: &mut String) -> bool {
+    let previous = std::mem::replace(last_error, error.to_string());
+    previous != *last_error
+}
+
+fn list<'a>(value: &'a Value, name: &str) -> impl Iterator<Item = &'a Value> + use<'a> {
+    value.get(name).and_then(Value::as_array).into_iter().flatten()
+}
+
+struct AccountingSystem {
+    client: reqwest::Client,
+    url: reqwest::Url,
+}
+
+impl AccountingSystem {
+    fn at(url_text: &str) -> Result<Self> {
+        let url: reqwest::Url = confidential_url(url_text).context(
+            "the accounting system: its URL must begin with https://, or with http:// on this \
+             machine, and have no user and password",
+        )?;
+        Ok(Self { client: direct_client(ORDER_TIMEOUT)?, url })
+    }
+
+    /// Returns the body with which the accounting system has requested a payout or a booking. Errors don't contain the
+    /// URL, because it may be secret.
+    async fn order(&self, reference: &Label) -> Result<Vec<u8>> {
+        let mut url = self.url.clone();
+        // The server chooses the reference. `push` percent-encodes it, so it can't lead to another path.
+        url.path_segments_mut()
+            .map_err(|()| anyhow!("its URL has no path"))?
+            .pop_if_empty()
+            .push(&reference.to_string());
+        let response = self.client.get(url).send().await.map_err(reqwest::Error::without_url)?;
+        let status = response.status();
+        ensure!(status == reqwest::StatusCode::OK, "it answers {status} for \"{reference}\"");
+        let order = read_body(response, MAX_ORDER_BYTES).await?;
+        order.ok_or_else(|| anyhow!("it sends more than {MAX_ORDER_BYTES} bytes"))
+    }
+}
+
+fn reference_of(subject: &Subject) -> Option<&Label> {
+    if let Subject::Book(booking) = subject {
+        return Some(&booking.reference);
+    }
+    let Subject::Transfer(transfer) = subject else { return None };
+    transfer.intent.reference.as_ref()
+}
+
+/// Names the first field of the order that the proposal doesn't agree with.
+///
+/// These functions name every field of their types, so that a new one doesn't compile until it is compared. They leave
+/// out `expires_in_s`, because the server can request an order as late as it wants anyway.
+fn first_difference(subject: &Subject, order: &[u8]) -> serde_json::Result<Option<&'static str>> {
+    if let Subject::Transfer(transfer) = subject {
+        return Ok(payout_difference(&transfer.intent, &serde_json::from_slice(order)?));
+    }
+    let OpenProposal { subject: ordered_subject, expires_in_s: _ } = serde_json::from_slice(order)?;
+    let Subject::Book(booking) = subject else { return Ok(Some("subject")) };
+    let Subject::Book(Booking { reference, ordered, from, to }) = ordered_subject else {
+        return Ok(Some("subject"));
+    };
+    Ok(first_unequal(&[
+        ("reference", reference == booking.reference),
+        ("ordered", ordered == booking.ordered),
+        ("from", from == booking.from),
+        ("to", to == booking.to),
+    ]))
+}
+
+fn payout_difference(intent: &Intent, order: &RequestTransaction) -> Option<&'static str> {
+    let RequestTransaction {
+        reference,
+        ordered,
+        account,
+        wallet,
+        asset,
+        amount,
+        includes_fee,
+        destination,
+        call,
+        fee_cap,
+        fees_from,
+        expires_in_s: _,
+    } = order;
+    // Signers check that `network` is the wallet's. No rule depends on `to_contract`.
+    let Intent {
+        transfer,
+        reference: proposed_reference,
+        account: proposed_account,
+        wallet: proposed_wallet,
+        network,
+        asset: proposed_asset,
+        amount: proposed_amount,
+        includes_fee: proposed_includes_fee,
+        destination: proposed_address,
+        request: proposed_invoice,
+        call: proposed_call,
+        to_contract: _,
+        fees_from: proposed_fees_from,
+        fee_cap: proposed_fee_cap,
+    } = intent;
+    // The log takes each id once, so the server can't have an order paid again under another day.
+    let ordered_id = reference
+        .as_ref()
+        .zip(*ordered)
+        .map(|(reference, day)| TransferId::ordered(*account, reference, day));
+    // All invoices of a node have the same address. They differ in their payment hash, which is in the request.
+    let is_payee = payable(*network, destination).is_ok_and(|Payable { to, asks }| {
+        to == *proposed_address && asks.map(|(invoice, _)| invoice) == *proposed_invoice
+    });
+    first_unequal(&[
+        ("reference", reference == proposed_reference),
+        ("account", account == proposed_account),
+        ("ordered", ordered_id == Some(*transfer)),
+        ("wallet", wallet == proposed_wallet),
+        ("asset", asset == proposed_asset),
+        ("amount", amount == proposed_amount),
+        ("includes_fee", includes_fee == proposed_includes_fee),
+        ("destination", is_payee),
+        ("call", is_ordered_call(proposed_call.as_deref(), call.as_ref())),
+        // If the order leaves these two to the server, the policy limits them.
+        ("fee_cap", fee_cap.is_none_or(|cap| cap == *proposed_fee_cap)),
+        ("fees_from", fees_from.is_none_or(|payer| payer == *proposed_fees_from)),
+    ])
+}
+
+/// The order must have the function's whole text. The program doesn't know the policy, so with a name alone the server
+/// could choose another function that has this name.
+fn is_ordered_call(proposed: Option<&Call>, ordered: Option<&RequestedCall>) -> bool {
+    let Some(Call { function, values }) = proposed else { return ordered.is_none() };
+    let Some(RequestedCall { function: ordered_function, values: ordered_values }) = ordered else {
+        // This function sends the same bytes as a plain payment.
+        return function.as_str() == Function::RECEIVE;
+    };
+    // The server adds the checksum to addresses, which changes the case of their letters.
+    function.as_str() == ordered_function
+        && values.keys().eq(ordered_values.keys())
+        && iter::zip(values.values(), ordered_values.values())
+            .all(|(value, ordered_value)| value.eq_ignore_ascii_case(ordered_value))
+}
+
+fn first_unequal(fields: &[(&'static str, bool)]) -> Option<&'static str> {
+    fields.iter().find(|(_, is_equal)| !is_equal).map(|(field, _)| *field)
+}
+
+#[cfg(test)]
+mod tests {
+    use strongroom_domain::{Amount, Network};
+
+    use super::*;
+
+    const ID: &str = "0193a5b0-0000-7000-8000-000000000001";
+    const OTHER_ID: &str = "0193a5b0-0000-7000-8000-000000000002";
+    /// Two examples of EIP-55.
+    const ADDRESS: &str = "0x5aAeb6053F3E94C9b9A09f33669435E7Ef1BeAed";
+    const OTHER_ADDRESS: &str = "0xfB6916095ca1df60bB79Ce92cE3Ea74c37c5d359";
+    /// An example of BOLT 11.
+    const INVOICE: &str = "lnbc2500u1pvjluezsp5zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zyg3zygspp5qqqsyqcy\
+        q5rqwzqfqqqsyqcyq5rqwzqfqqqsyqcyq5rqwzqfqypqdq5xysxxatsyp3k7enxv4jsxqzpu9qrsgquk0rl77nj30yxdy8j9vdx85fkpmdla208\
+        7ne0xh8nhedh8w27kyke0lp53ut353s06fv3qfegext0eh0ymjpf39tuven09sam30g4vgpfna3rh";
+
+    /// An order of 3 wei, with one field added or replaced.
+    fn order_with(field: &str, value: Value) -> RequestTransaction {
+        let mut order = json!({
+            "reference": "payout-1", "ordered": "2026-12-21", "account": ID, "wallet": ID,
+            "asset": "ethereum/eth", "amount": "3", "destination": ADDRESS,
+        });
+        order[field] = value;
+        serde_json::from_value(order).unwrap()
+    }
+
+    /// The intent that an honest server makes of an order.
+    fn honest(order: &RequestTransaction, network: Network) -> Intent {
+        let payee = payable(network, &order.destination).unwrap();
+        let reference = order.reference.clone().unwrap();
+        Intent {
+            transfer: TransferId::ordered(order.account, &reference, order.ordered.unwrap()),
+            reference: Some(reference),
+            account: order.account,
+            wallet: order.wallet,
+            network,
+            asset: order.asset,
+            amount: order.amount,
+            includes_fee: false,
+            destination: payee.to,
+            request: payee.asks.map(|(invoice, _)| invoice),
+            call: None,
+            to_contract: false,
+            fees_from: order.account,
+            fee_cap: Amount::new(100),
+        }
+    }
+
+    #[test]
+    fn each_field_of_a_payout_is_compared() {
+        let order = order_with("expires_in_s", json!(60));
+        let intent = honest(&order, order.asset.network());
+        for (field, same, other) in [
+            ("reference", json!("payout-1"), json!("Payout-1")),
+            ("reference", json!("payout-1"), Value::Null),
+            ("ordered", json!("2026-12-21"), json!("2026-12-20")),
+            ("ordered", json!("2026-12-21"), Value::Null),
+            ("account", json!(ID), json!(OTHER_ID)),
+            ("wallet", json!(ID), json!(OTHER_ID)),
+            ("asset", json!("ethereum/eth"), json!("ethereum/usdc")),
+            ("amount", json!("3"), json!("3000000000000000000")),
+            ("includes_fee", json!(false), json!(true)),
+            ("destination", json!(ADDRESS.to_lowercase()), json!(OTHER_ADDRESS)),
+            ("destination", json!(ADDRESS), json!("not an address")),
+            ("fee_cap", json!("100"), json!("101")),
+            ("fees_from", json!(ID), json!(OTHER_ID)),
+        ] {
+            assert_eq!(payout_difference(&intent, &order_with(field, same)), None, "{field}");
+            assert_eq!(payout_difference(&intent, &order_with(field, other)), Some(field));
+        }
+    }
+
+    fn call_difference(proposed: &Value, ordered: &Value) -> Option<&'static str> {
+        let order = order_with("call", ordered.clone());
+        let call = serde_json::from_value(proposed.clone()).unwrap();
+        payout_difference(&Intent { call, ..honest(&order, order.asset.network()) }, &order)
+    }
+
+    #[test]
+    fn a_call_needs_the_orders_whole_text_and_values() {
+        let mint = "mint(address {to}, uint8 1)";
+        let call = |function: &str, values| json!({ "function": function, "values": values });
+        let proposed = call(mint, json!({ "to": ADDRESS }));
+        let same = call(mint, json!({ "to": ADDRESS.to_lowercase() }));
+        assert_eq!(call_difference(&proposed, &same), None);
+        for ordered in [
+            call("mint", json!({ "to": ADDRESS })),
+            call("mint(address {to}, uint8 2)", json!({ "to": ADDRESS })),
+            call(mint, json!({ "to": OTHER_ADDRESS })),
+            call(mint, json!({ "whom": ADDRESS })),
+            call(mint, json!({ "to": ADDRESS, "zone": "1" })),
+            call(mint, json!({})),
+        ] {
+            assert_eq!(call_difference(&proposed, &ordered), Some("call"), "{ordered}");
+        }
+        assert_eq!(call_difference(&Value::Null, &same), Some("call"));
+    }
+
+    #[test]
+    fn an_order_without_a_call_matches_only_receive() {
+        let difference = |function| call_difference(&json!({ "function": function }), &Value::Null);
+        assert_eq!(difference("receive()"), None);
+        assert_eq!(difference("deposit()"), Some("call"));
+        assert_eq!(difference("receive(uint8 1)"), Some("call"));
+    }
+
+    #[test]
+    fn three_ether_are_not_three_wei() {
+        let order = order_with("amount", json!("3"));
+        let mut intent = honest(&order, order.asset.network());
+        intent.amount = Amount::new(3_000_000_000_000_000_000);
+        assert_eq!(payout_difference(&intent, &order), Some("amount"));
+    }
+
+    #[test]
+    fn another_invoice_of_the_same_node_is_another_destination() {
+        let order = order_with("destination", json!(INVOICE));
+        let mut intent = honest(&order, Network::LIGHTNING);
+        assert_eq!(payout_difference(&intent, &order), None);
+        intent.request.as_mut().unwrap().id = "07".repeat(32);
+        assert_eq!(payout_difference(&intent, &order), Some("destination"));
+        // Without an invoice, this would open a channel to the node.
+        intent.request = None;
+        assert_eq!(payout_difference(&intent, &order), Some("destination"));
+    }
+
+    #[test]
+    fn each_field_of_a_booking_is_compared() {
+        let order = json!({ "subject": { "book": {
+            "reference": "trades", "ordered": "2026-12-21", "from": { ID: "5" }, "to": { OTHER_ID: "5" },
+        }}});
+        let subject: Subject = serde_json::from_value(order["subject"].clone()).unwrap();
+        let difference =
+            |order: &Value| first_difference(&subject, order.to_string().as_bytes()).unwrap();
+        assert_eq!(difference(&order), None);
+        for (field, other) in [
+            ("reference", json!("fees")),
+            ("ordered", json!("2026-12-20")),
+            ("from", json!({ ID: "6" })),
+            ("to", json!({ ID: "5" })),
+        ] {
+            let mut changed = order.clone();
+            changed["subject"]["book"][field] = other;
+            assert_eq!(difference(&changed), Some(field));
+        }
+        assert_eq!(difference(&json!({ "subject": { "prove-reserves": {} } })), Some("subject"));
+    }
+}

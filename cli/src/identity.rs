@@ -1,0 +1,38 @@
+//! `strongroom identity`: proposes the log keys that `strongroom-server identity renew` created.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Subcommand;
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_domain::{Bytes, charter::PeopleChange, proposal::Subject};
+
+use crate::{Say, UserConfigFile, read_json};
+
+#[derive(Subcommand)]
+pub(crate) enum IdentityCommand {
+    /// Ask the quorum for people to put new keys of the log in force. Restart the server before.
+    Propose {
+        /// A copy of `server.json` from the server's data directory, which has only public keys.
+        file: PathBuf,
+        #[command(flatten)]
+        user: UserConfigFile,
+    },
+}
+
+/// The log's public keys in `server.json`.
+#[derive(Deserialize)]
+struct PublicLogKeys {
+    log_key: Bytes,
+    log_key_ml_dsa_44: Bytes,
+}
+
+impl IdentityCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let Self::Propose { file, user } = self;
+        let PublicLogKeys { log_key, log_key_ml_dsa_44 } = read_json(file)?;
+        let subject = Subject::People(PeopleChange::ChangeLogKeys { log_key, log_key_ml_dsa_44 });
+        say.json(&user.propose(&json!(subject))?)
+    }
+}

@@ -1,0 +1,33 @@
+//! `strongroom invite`: creates the secrets with which a new user first signs in.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::Args;
+use serde_json::json;
+use strongroom_credentials::{Invitation, Program};
+use strongroom_secrets::{Existing, write_durably};
+
+use crate::Say;
+
+#[derive(Args)]
+pub(crate) struct Invite {
+    /// Where to write the invitation to the custody server: a new file, with mode 0600.
+    #[arg(long)]
+    out: PathBuf,
+    /// Where to write the person's invitation to the compliance server, if they need one.
+    #[arg(long)]
+    compliance_out: Option<PathBuf>,
+}
+
+impl Invite {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let [custody, compliance] = Invitation::pair();
+        let out = self.compliance_out.as_ref().map(|out| (out, &compliance));
+        for (out, invitation) in out.into_iter().chain([(&self.out, &custody)]) {
+            let line = zeroize::Zeroizing::new(format!("{}\n", invitation.text().expose()));
+            write_durably(out, line.as_bytes(), Existing::Keep)?;
+        }
+        say.json(&json!({ "invitation_sha256": custody.hash(Program::Custody) }))
+    }
+}

@@ -1,0 +1,10 @@
+//! The `strongroom` binary.
+
+use std::process::ExitCode;
+
+use clap::Parser as _;
+use strongroom_cli::{CliArguments, run_main};
+
+fn main() -> ExitCode {
+    run_main("strongroom", |say| CliArguments::parse().run(say))
+}

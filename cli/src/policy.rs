@@ -1,0 +1,150 @@
+//! `strongroom policy`: checks and proposes a policy. The commands that need the log are in `strongroom-server`.
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context as _, Result, bail};
+use clap::{Args, Subcommand};
+use serde_json::{Value, json};
+use strongroom_domain::policy::{Groups, Label, Policy, lint, lint_observers};
+
+use crate::{
+    Say, UserConfigFile,
+    policy_file::{self, Examples, WELL_KNOWN, imitations, invent_groups},
+    read_text, wait_for,
+};
+
+#[derive(Subcommand)]
+pub(crate) enum PolicyCommand {
+    /// Find rules that never apply, contradictions and gaps in a policy.
+    Lint(Lint),
+    /// Check that a policy decides as its examples expect.
+    Test(Test),
+    /// Write well-known tokens and contracts as a policy file has them, each with the page that names its address.
+    Tokens,
+    /// Ask the quorum to put a policy in force.
+    Propose(Propose),
+}
+
+impl PolicyCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Lint(lint) => lint.run(say),
+            Self::Test(test) => test.run(say),
+            Self::Tokens => say.text(WELL_KNOWN),
+            Self::Propose(propose) => propose.run(say),
+        }
+    }
+}
+
+/// Reads a policy file. It contains no version, because the proposal sets it. For a mere check, any version will do.
+pub fn read_policy(path: &Path, version: u32) -> Result<Policy> {
+    policy_file::read(&read_text(path)?, version)
+}
+
+#[derive(Args)]
+pub(crate) struct Lint {
+    /// The policy file.
+    policy: PathBuf,
+    /// A group and its number of people, such as `treasury=3`. Can be repeated. `strongroom-server policy lint` takes
+    /// the groups from the log instead.
+    #[arg(long = "group", value_name = "NAME=PEOPLE", required = true, value_parser = parse_group)]
+    groups: Vec<(Label, u8)>,
+}
+
+fn parse_group(text: &str) -> Result<(Label, u8)> {
+    let (name, size) = text.split_once('=').context("expected a name and size, such as desk=3")?;
+    Ok((Label::try_from(name.to_owned())?, size.parse()?))
+}
+
+impl Lint {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let groups = invent_groups(self.groups.clone());
+        print_findings(&read_policy(&self.policy, 1)?, &groups, None, say)
+    }
+}
+
+/// Prints the linter's findings, and fails if there are any. `observers` is the number of enrolled observers, if known.
+pub fn print_findings(
+    policy: &Policy,
+    groups: &Groups,
+    observers: Option<usize>,
+    say: &mut Say<'_>,
+) -> Result<()> {
+    let mut findings = lint(policy, groups);
+    findings.extend(lint_observers(policy, observers));
+    findings.extend(imitations(policy)?);
+    if findings.is_empty() {
+        return say.text("no findings\n");
+    }
+    for finding in &findings {
+        let kind = serde_json::to_value(finding.kind)?;
+        let kind = kind.as_str().unwrap_or_default().to_owned();
+        say.text(&format!("{}: {kind}: {}\n", finding.rule, finding.reason))?;
+    }
+    bail!("{} findings: read them before you propose this policy", findings.len())
+}
+
+#[derive(Args)]
+pub(crate) struct Test {
+    /// The policy file.
+    policy: PathBuf,
+    /// The file with examples. Default: `NAME.examples.toml` beside the policy.
+    #[arg(long, value_name = "FILE")]
+    examples: Option<PathBuf>,
+    /// Print what each rule says about each example.
+    #[arg(long)]
+    verdicts: bool,
+}
+
+impl Test {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let policy = read_policy(&self.policy, 1)?;
+        let default_file = || self.policy.with_extension("examples.toml");
+        let examples = self.examples.clone().unwrap_or_else(default_file);
+        let results = Examples::read(&read_text(&examples)?)?.run(&policy)?;
+        let mut wrong = 0_usize;
+        for example in &results {
+            let word = if example.differs.is_empty() { "ok  " } else { "FAIL" };
+            say.text(&format!("{word} {}\n", example.name))?;
+            for differs in &example.differs {
+                say.text(&format!("       {differs}\n"))?;
+            }
+            if self.verdicts || !example.differs.is_empty() {
+                for verdict in &example.verdicts {
+                    say.text(&format!("       - {verdict}\n"))?;
+                }
+            }
+            wrong = wrong.saturating_add(usize::from(!example.differs.is_empty()));
+        }
+        if wrong > 0 {
+            let total = results.len();
+            bail!("the policy decides {wrong} of {total} examples otherwise than expected");
+        }
+        say.text(&format!("{} examples, all met\n", results.len()))
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct Propose {
+    /// The policy file.
+    policy: PathBuf,
+    #[command(flatten)]
+    config: UserConfigFile,
+}
+
+impl Propose {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        // Finds a mistake in the file before anything is sent.
+        read_policy(&self.policy, 1)?;
+        let server_client = self.config.connect()?;
+        let answer = wait_for(async {
+            let in_force = server_client.get("/policy").await?;
+            let version = in_force.get("version").and_then(Value::as_u64).unwrap_or_default();
+            let next = u32::try_from(version.saturating_add(1)).unwrap_or(u32::MAX);
+            let proposed = read_policy(&self.policy, next)?;
+            let request = json!({ "subject": { "policy-change": proposed } });
+            server_client.post("/proposals", &request).await
+        });
+        say.json(&answer?)
+    }
+}

@@ -1,0 +1,315 @@
+//! Reads and writes a policy as a file (TOML) with whole units, times of day and group names.
+//! The types of `strongroom_domain::policy` say what the fields mean.
+
+mod example;
+mod well_known;
+
+pub(crate) use example::{Examples, invent_groups};
+pub(crate) use well_known::{WELL_KNOWN, imitations};
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt::Display;
+
+use anyhow::{Result, anyhow, ensure};
+use serde::{Deserialize, Serialize};
+use strongroom_chains::canonicalise;
+use strongroom_domain::{
+    AccountId, Amount, Asset, Bytes, Network, Token, TokenId, Tokens,
+    call::Function,
+    policy::{
+        ClientRules, ComplianceRules, Destination, KeepYears, Label, ListRules, OwnNode, Policy,
+        PriceSource, RuleText, ScreeningOutcome, Span, TravelRules, Upkeep, Visits, format_amount,
+        parse_amount,
+    },
+};
+
+const SCHEMA: u32 = 1;
+
+/// `policy.toml`.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct PolicyText {
+    schema: u32,
+    proposals_stay_open: Span,
+    prove_reserves_every: Option<Span>,
+    /// Such as `2 of programs`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    bookings: Vec<String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    confirmations: BTreeMap<Network, u32>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    settled_after: BTreeMap<Network, u32>,
+    /// In whole units of the network's native asset.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    cancellation_fees: BTreeMap<Network, String>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    tokens: BTreeMap<Asset, TokenText>,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    upkeep: BTreeMap<Network, UpkeepText>,
+    prices: Option<PricesText>,
+    visits: Option<VisitsText>,
+    compliance: Option<ComplianceText>,
+    #[serde(default, rename = "destination", skip_serializing_if = "Vec::is_empty")]
+    destinations: Vec<DestinationText>,
+    #[serde(default, rename = "rule", skip_serializing_if = "Vec::is_empty")]
+    rules: Vec<RuleText>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct TokenText {
+    /// Standard and contract, such as `erc20:0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359`.
+    id: TokenId,
+    decimals: u8,
+    /// In whole units of the token.
+    min_sweep: String,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    closed: bool,
+}
+
+/// Amounts are in whole units of the network's native asset.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct UpkeepText {
+    account: AccountId,
+    cap: String,
+    per_day: String,
+    node: Option<OwnNode>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct PricesText {
+    /// The price source's public key (Ed25519), in hex.
+    key: Bytes,
+    currency: Label,
+    max_age: Span,
+}
+
+/// For offline signers.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct VisitsText {
+    max_age: Span,
+    transfers_stay_open: Span,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct ComplianceText {
+    lists: ListsText,
+    #[serde(with = "KeepText")]
+    keep_years: KeepYears,
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    services: BTreeMap<Label, BTreeMap<Label, ScreeningOutcome>>,
+    clients: Option<ClientsText>,
+    travel_rule: Option<Travel>,
+    sample: Option<u32>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Travel(#[serde(with = "TravelText")] TravelRules);
+
+/// Messages to other institutions.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "TravelRules", rename_all = "kebab-case", deny_unknown_fields)]
+struct TravelText {
+    proof_days: u16,
+    #[serde(default)]
+    near: BTreeSet<Label>,
+    near_days: u8,
+    far_days: u8,
+    unanswered: ScreeningOutcome,
+}
+
+/// How many years after a client left.
+#[derive(Serialize, Deserialize)]
+#[serde(remote = "KeepYears", rename_all = "kebab-case", deny_unknown_fields)]
+struct KeepText {
+    identity: u8,
+    travel_rule: u8,
+    contact: u8,
+    reserves: u8,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct ClientsText {
+    classes: Vec<Label>,
+    server_admits_for: Option<Span>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct ListsText {
+    need: BTreeSet<Label>,
+    max_age: Span,
+    /// In per cent.
+    names_at: u8,
+}
+
+impl ComplianceText {
+    fn rules(self) -> ComplianceRules {
+        let ListsText { need, max_age, names_at } = self.lists;
+        ComplianceRules {
+            lists: ListRules { need, max_age_s: max_age.0, names_at },
+            keep_years: self.keep_years,
+            services: self.services,
+            clients: self.clients.map(|ClientsText { classes, server_admits_for }| ClientRules {
+                classes,
+                server_admits_for_s: server_admits_for.map(|Span(seconds)| seconds),
+            }),
+            travel_rule: self.travel_rule.map(|travel| travel.0),
+            sample: self.sample,
+        }
+    }
+
+    fn of(rules: ComplianceRules) -> Self {
+        let ListRules { need, max_age_s, names_at } = rules.lists;
+        Self {
+            lists: ListsText { need, max_age: Span(max_age_s), names_at },
+            keep_years: rules.keep_years,
+            services: rules.services,
+            clients: rules.clients.map(|ClientRules { classes, server_admits_for_s }| {
+                ClientsText { classes, server_admits_for: server_admits_for_s.map(Span) }
+            }),
+            travel_rule: rules.travel_rule.map(Travel),
+            sample: rules.sample,
+        }
+    }
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+struct DestinationText {
+    label: Label,
+    network: Network,
+    address: String,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    calls: Vec<Function>,
+}
+
+/// Says which part of the file an error is about.
+fn within<T>(part: impl Display, result: Result<T, impl Display>) -> Result<T> {
+    result.map_err(|reason| anyhow!("{part} is wrong: {reason}"))
+}
+
+fn require_schema(schema: u32) -> Result<()> {
+    ensure!(schema == SCHEMA, "the file has schema {schema}: write `schema = {SCHEMA}`");
+    Ok(())
+}
+
+/// `version` is the policy's version in the log.
+pub fn read(text: &str, version: u32) -> Result<Policy> {
+    let file: PolicyText = within("the policy file", toml::from_str(text))?;
+    require_schema(file.schema)?;
+    let destination = |DestinationText { label, network, address, calls }| {
+        let address = strongroom_chains::parse_listed_address(network, &address);
+        let address = within(format!("the destination {label}"), address)?;
+        Ok(Destination { network, address, label, calls })
+    };
+    let cancellation_fee = |(network, text): (Network, String)| {
+        let most = parse_amount(&text, network.decimals());
+        Ok((network, within(format!("the cancellation fee on {network}"), most)?))
+    };
+    let cancellation_fees = file.cancellation_fees.into_iter().map(cancellation_fee);
+    let upkeep =
+        file.upkeep.into_iter().map(|(network, text)| Ok((network, upkeep(network, text)?)));
+    let tokens = file.tokens.into_iter().map(|(asset, text)| Ok((asset, token(asset, text)?)));
+    let bookings = file.bookings.iter().map(|text| within("`bookings`", text.parse()));
+    let mut policy = Policy {
+        version,
+        destinations: file.destinations.into_iter().map(destination).collect::<Result<_>>()?,
+        rules: Vec::new(),
+        bookings: bookings.collect::<Result<_>>()?,
+        confirmations: file.confirmations,
+        settled_after: file.settled_after,
+        cancellation_fees: cancellation_fees.collect::<Result<_>>()?,
+        tokens: Tokens(tokens.collect::<Result<_>>()?),
+        upkeep: upkeep.collect::<Result<_>>()?,
+        proposal_lifetime_s: file.proposals_stay_open.0,
+        prices: file.prices.map(|text| PriceSource {
+            key: text.key,
+            currency: text.currency,
+            max_age_s: text.max_age.0,
+        }),
+        reserves_every_s: file.prove_reserves_every.map(|every| every.0),
+        visits: file.visits.map(|text| Visits {
+            max_age_s: text.max_age.0,
+            transfer_lifetime_s: text.transfers_stay_open.0,
+        }),
+        compliance: file.compliance.map(ComplianceText::rules),
+    };
+    // Rules name amounts of tokens and values, so the decimals and the currency must be known first.
+    let rules = file.rules.into_iter().map(|text| text.read(&policy));
+    policy.rules = rules.collect::<Result<_, _>>()?;
+    policy.check()?;
+    canonicalise(&mut policy)?;
+    Ok(policy)
+}
+
+fn upkeep(network: Network, text: UpkeepText) -> Result<Upkeep> {
+    let units =
+        |text| within(format!("the upkeep of {network}"), parse_amount(text, network.decimals()));
+    let cap = units(&text.cap)?;
+    let per_day = units(&text.per_day)?;
+    Ok(Upkeep { account: text.account, cap, per_day, node: text.node })
+}
+
+fn token(asset: Asset, text: TokenText) -> Result<Token> {
+    let TokenText { id, decimals, min_sweep, closed } = text;
+    let id = strongroom_chains::parse_token(asset.network(), &id);
+    let id = within(format!("the token {asset}"), id)?;
+    let min_sweep = parse_amount(&min_sweep, decimals);
+    let min_sweep = within(format!("`min-sweep` of the token {asset}"), min_sweep)?;
+    Ok(Token { id, decimals, min_sweep, closed })
+}
+
+/// [`read`] returns the same policy.
+pub fn write(policy: &Policy) -> Result<String> {
+    let destination = |destination: &Destination| DestinationText {
+        label: destination.label.clone(),
+        network: destination.network,
+        address: destination.address.to_string(),
+        calls: destination.calls.clone(),
+    };
+    let cancellation_fee =
+        |(network, most): (&Network, &Amount)| (*network, format_amount(*most, network.decimals()));
+    let upkeep = |(network, upkeep): (&Network, &Upkeep)| {
+        let cap = format_amount(upkeep.cap, network.decimals());
+        let per_day = format_amount(upkeep.per_day, network.decimals());
+        (*network, UpkeepText { account: upkeep.account, cap, per_day, node: upkeep.node.clone() })
+    };
+    let token = |(asset, token): (&Asset, &Token)| {
+        let min_sweep = format_amount(token.min_sweep, token.decimals);
+        let Token { id, decimals, closed, .. } = token.clone();
+        (*asset, TokenText { id, decimals, min_sweep, closed })
+    };
+    let text = PolicyText {
+        schema: SCHEMA,
+        proposals_stay_open: Span(policy.proposal_lifetime_s),
+        prove_reserves_every: policy.reserves_every_s.map(Span),
+        bookings: policy.bookings.iter().map(ToString::to_string).collect(),
+        confirmations: policy.confirmations.clone(),
+        settled_after: policy.settled_after.clone(),
+        cancellation_fees: policy.cancellation_fees.iter().map(cancellation_fee).collect(),
+        tokens: policy.tokens.0.iter().map(token).collect(),
+        upkeep: policy.upkeep.iter().map(upkeep).collect(),
+        prices: policy.prices.as_ref().map(|source| PricesText {
+            key: source.key.clone(),
+            currency: source.currency.clone(),
+            max_age: Span(source.max_age_s),
+        }),
+        visits: policy.visits.map(|visits| VisitsText {
+            max_age: Span(visits.max_age_s),
+            transfers_stay_open: Span(visits.transfer_lifetime_s),
+        }),
+        compliance: policy.compliance.clone().map(ComplianceText::of),
+        destinations: policy.destinations.iter().map(destination).collect(),
+        rules: policy.rules.iter().map(|rule| RuleText::write(rule, policy)).collect(),
+    };
+    Ok(toml::to_string_pretty(&text)?)
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,208 @@
+//! Tests of policy files and their examples.
+
+use std::collections::BTreeSet;
+
+use strongroom_domain::policy::{
+    Day, Demand, Hours, Kind, Label, PolicyRule, Scope, Velocity, VelocityLimit,
+};
+
+use super::{Examples, WELL_KNOWN, read, write};
+
+/// A policy with rules of 14 kinds. [`PAGE`] has the others, too.
+const FULL: &str = include_str!("tests/full.toml");
+
+/// Transfers, and how [`FULL`] must decide about them.
+const EXAMPLES: &str = include_str!("tests/full.examples.toml");
+
+/// Its table has an example of every kind of rule.
+const PAGE: &str = include_str!("../../../docs/operate/policy-rules.md");
+
+#[test]
+fn every_kind_of_rule_is_written_and_read_back() {
+    let mut policy = read(FULL, 1).unwrap();
+    let id = Label::try_from("example".to_owned()).unwrap();
+    let mut kinds = BTreeSet::new();
+    for row in PAGE.lines().filter(|line| line.starts_with("| `")) {
+        let example = row.trim_end_matches(" |").rsplit(" | ").next().unwrap();
+        let demand: Demand = serde_json::from_str(example.trim_matches('`')).unwrap();
+        kinds.insert(demand.kind());
+        policy.rules = vec![PolicyRule { id: id.clone(), scope: Scope::default(), demand }];
+        let text = write(&policy).unwrap();
+        assert_eq!(read(&text, 1).unwrap(), policy, "{text}");
+    }
+    assert!(kinds.iter().eq(Kind::ALL), "{kinds:?}");
+}
+
+#[test]
+fn an_officer_writes_rules_of_many_kinds() {
+    let policy = read(FULL, 7).unwrap();
+    assert_eq!(policy.version, 7);
+    let kinds: BTreeSet<_> = policy.rules.iter().map(|rule| rule.demand.kind()).collect();
+    assert_eq!(kinds.len(), 14, "{kinds:?}");
+    let has =
+        |wanted: &dyn Fn(&Demand) -> bool| policy.rules.iter().any(|rule| wanted(&rule.demand));
+    assert!(has(&|demand| matches!(
+        demand,
+        Demand::Velocity(Velocity {
+            window_s: 3_600,
+            max: VelocityLimit::Count { transfers: 20 },
+            ..
+        })
+    )));
+    assert!(has(&|demand| matches!(
+        demand,
+        Demand::Hours(Hours { days, from_minute: 480, to_minute: 1_200 })
+            if !days.contains(&Day::Sunday)
+    )));
+}
+
+#[test]
+fn a_policy_that_is_written_is_read_back_the_same() {
+    let policy = read(FULL, 3).unwrap();
+    let text = write(&policy).unwrap();
+    assert_eq!(read(&text, 3).unwrap(), policy, "{text}");
+}
+
+#[test]
+fn a_policy_in_euros_has_no_values_in_dollars() {
+    let mixed = FULL.replace("currency = \"usd\"", "currency = \"eur\"");
+    let error = read(&mixed, 1).unwrap_err().to_string();
+    assert!(error.contains("`50000.00 usd` is not in eur"), "{error}");
+    let in_euros = mixed.replace("50000.00 usd", "50000.00 eur");
+    let text = write(&read(&in_euros, 1).unwrap()).unwrap();
+    assert!(text.contains("over = \"50000.00 eur\""), "{text}");
+}
+
+#[test]
+fn the_allowlist_can_have_everybody_under_a_limit() {
+    let policy = "schema = 1\nproposals-stay-open = \"24h\"\n\
+                  [[destination]]\nlabel = \"anybody\"\nnetwork = \"lightning\"\naddress = \"any\"\n\
+                  [[rule]]\nid = \"a-day\"\nnetworks = [\"lightning\"]\n\
+                  velocity = { window = \"24h\", per = \"wallet\", max = \"0.5 bitcoin/btc\" }\n";
+    let read_back = write(&read(policy, 1).unwrap()).unwrap();
+    assert!(read_back.contains("address = \"any\""), "{read_back}");
+    assert!(read(&policy.replace("lightning", "bitcoin"), 1).is_ok());
+    let limit_elsewhere = policy.replace("networks = [\"lightning\"]", "networks = [\"bitcoin\"]");
+    assert!(read(&limit_elsewhere, 1).is_err());
+}
+
+fn with_contracts() -> String {
+    format!("schema = 1\nproposals-stay-open = \"24h\"\n{WELL_KNOWN}")
+}
+
+#[test]
+fn well_known_contracts_are_written_and_read_back() {
+    let policy = read(&with_contracts(), 1).unwrap();
+    assert_eq!(policy.contracts().count(), 3);
+    assert_eq!(read(&write(&policy).unwrap(), 1).unwrap(), policy);
+}
+
+#[test]
+fn a_files_functions_are_checked_as_the_api_does() {
+    for (right, wrong, label) in [
+        ("deposit()", "many_msg_babbage(bytes1 0x00)", "WETH"),
+        ("address 0xA0b8", "address 0xA0b9", "Uniswap"),
+    ] {
+        let error = read(&with_contracts().replace(right, wrong), 1).unwrap_err();
+        assert!(error.to_string().contains(label), "{error}");
+    }
+}
+
+#[test]
+fn an_example_can_call_a_function() {
+    let policy = read(&with_contracts(), 1).unwrap();
+    for (call, verdict) in [
+        ("call = 'deposit()'", "is on the allowlist"),
+        ("call = 'pause()'", "lacks this function"),
+        ("", "no plain payments"),
+    ] {
+        let text = format!(
+            "schema = 1\n[[example]]\nname = 'wrap'\nasset = 'ethereum/eth'\namount = '1'\n\
+             to = 'WETH'\nexpect = 'allowed'\n{call}"
+        );
+        let results = Examples::read(&text).unwrap().run(&policy).unwrap();
+        assert!(results[0].verdicts.concat().contains(verdict), "{results:?}");
+    }
+}
+
+/// A policy file with only a rule for observers.
+const OBSERVED: &str = "schema = 1\nproposals-stay-open = \"24h\"\n\
+                        [[rule]]\nid = \"observed\"\ncleared = { check = \"observers:2\" }\n";
+
+#[test]
+fn a_rule_for_observers_needs_no_max_age() {
+    let policy = read(OBSERVED, 1).unwrap();
+    let text = write(&policy).unwrap();
+    assert!(text.contains("observers:2") && !text.contains("max-age"), "{text}");
+    assert_eq!(read(&text, 1).unwrap(), policy);
+}
+
+/// A stolen server can invent a client, and a deposit has no destination.
+#[test]
+fn a_rule_for_observers_names_no_clients_or_destinations() {
+    let clients = "clients = [\"0193a5b0-7d3e-7c49-8f21-5a6b7c8d9e0f\"]";
+    for scope in [clients, "destinations = [\"exchange\"]"] {
+        let exchange = "[[destination]]\nlabel = \"exchange\"\nnetwork = \"ethereum-dev\"\n\
+                        address = \"0x3c499c542cEF5E3811e1192ce70d8cC03d5c3359\"";
+        let error = read(&format!("{OBSERVED}{scope}\n{exchange}\n"), 1).unwrap_err();
+        assert!(error.to_string().contains("observers look at wallets"), "{error}");
+    }
+}
+
+#[test]
+fn errors_say_what_is_wrong_and_what_would_be_right() {
+    let head = "schema = 1\nproposals-stay-open = \"24h\"\n";
+    for (rule, hint) in [
+        ("permit = true", "no `id`"),
+        ("id = \"a\"", "exactly one demand"),
+        ("id = \"a\"\npermit = true\nforbid = true", "exactly one demand"),
+        ("id = \"a\"\npermit = false", "says nothing"),
+        ("id = \"a\"\npermit = true\nasset = \"x\"", "unknown field `asset`"),
+        ("id = \"a\"\ndelay = \"1.5h\"", "not a length of time"),
+        ("id = \"a\"\napprovals = [\"two of desk\"]", "`<count> of <group>`"),
+        ("id = \"a\"\nfee-cap = { max = \"10.00 usd\" }", "not an amount of an asset"),
+        (
+            "id = \"a\"\nvelocity = { window = \"24h\", per = \"all\", max = \"0.000000001 litecoin/ltc\" }",
+            "at most 8 decimal places",
+        ),
+        (
+            "id = \"a\"\ntiers = { steps = [{ up-to = \"1\", require = [] }] }",
+            "write either `asset",
+        ),
+    ] {
+        let error = read(&format!("{head}[[rule]]\n{rule}\n"), 1).unwrap_err().to_string();
+        assert!(error.contains(hint), "{rule}: {error}");
+    }
+    let other = FULL.replace("schema = 1", "schema = 9");
+    assert!(read(&other, 1).unwrap_err().to_string().contains("has schema 9"));
+    let address = FULL.replace("rltc1q", "rltc1z");
+    assert!(read(&address, 1).unwrap_err().to_string().starts_with("the destination"));
+    let contract = FULL.replace("F642f64180aa3", "F642f64180aA3");
+    assert!(read(&contract, 1).unwrap_err().to_string().starts_with("the token"), "a typing error");
+}
+
+#[test]
+fn examples_show_whether_a_policy_decides_as_expected() {
+    let policy = read(FULL, 1).unwrap();
+    let ran = Examples::read(EXAMPLES).unwrap().run(&policy).unwrap();
+    for example in &ran {
+        assert!(
+            example.differs.is_empty(),
+            "{}: {:?}\n{:#?}",
+            example.name,
+            example.differs,
+            example.verdicts
+        );
+    }
+    assert!(ran.len() > 8);
+}
+
+#[test]
+fn a_failed_example_says_how_the_decision_differs() {
+    let policy = read(FULL, 1).unwrap();
+    let wrong = EXAMPLES.replace("needs = [\"2 of treasury\"]", "needs = [\"3 of treasury\"]");
+    let ran = Examples::read(&wrong).unwrap().run(&policy).unwrap();
+    assert!(ran.iter().any(|example| {
+        example.differs.iter().any(|difference| difference.contains("3 of treasury"))
+    }));
+}

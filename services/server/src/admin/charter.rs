@@ -1,0 +1,164 @@
+//! `strongroom-server charter`: turns a specification into the first entry of a log.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context as _, Result, bail};
+use clap::{Args, Subcommand};
+use serde_json::json;
+use strongroom_api::{
+    access::{Bounds, Grant, Tokens},
+    config::Config,
+    names,
+};
+use strongroom_cli::{
+    Say,
+    card::write_public,
+    charter::{DraftFile, SignatureFile},
+    read_json, read_text, wait_for,
+};
+use strongroom_commands::{Bus, Request};
+use strongroom_domain::{
+    Actor, Command, Digest,
+    charter::{CharterInForce, Founded, LogPin},
+};
+use strongroom_secrets::{Existing, write_durably};
+use strongroom_service::clock;
+use strongroom_store::{Position, Record};
+
+use crate::{
+    admin::{
+        ServerConfigFile,
+        charter_spec::{CharterSpec, LogKeys},
+        log,
+        token::{DEFAULT_LIFETIME_DAYS, days_from_now},
+    },
+    data_directory::DataDirectory,
+};
+
+#[derive(Subcommand)]
+pub(crate) enum CharterCommand {
+    /// Check charter.toml and its policy, and write the draft that approvers sign. Prints the ids of people and signers.
+    Draft(Draft),
+    /// Print the text that each approver signs, and the digits of all cards.
+    Show {
+        /// The draft.
+        draft: PathBuf,
+    },
+    /// Create the log, with the charter as its first entry. Prints the pin for the signers.
+    Found(FoundInstitution),
+}
+
+#[derive(Args)]
+pub(crate) struct Draft {
+    /// Where to write the draft.
+    #[arg(long, default_value = "draft.json")]
+    out: PathBuf,
+    // `charter.toml` is beside it.
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+#[derive(Args)]
+pub(crate) struct FoundInstitution {
+    /// The signature files of all approvers.
+    #[arg(required = true)]
+    signatures: Vec<PathBuf>,
+    /// The draft.
+    #[arg(long, default_value = "draft.json")]
+    draft: PathBuf,
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+impl CharterCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Draft(draft) => draft.run(say),
+            Self::Show { draft } => say.text(&read_json::<DraftFile>(draft)?.text()),
+            Self::Found(founding) => founding.run(say),
+        }
+    }
+}
+
+impl Draft {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        // Root keeps its rights here, because it writes nothing into the data directory, and the cards may be its own.
+        let config = Config::read(&self.config.config)?;
+        let identity = DataDirectory::open(&config.data)?.identity()?;
+        let log_keys = LogKeys { ed25519: identity.log_key, ml_dsa_44: identity.log_key_ml_dsa_44 };
+        let path = self.config.config.with_file_name("charter.toml");
+        let specification = read_text(&path)?;
+        let folder = path.parent().unwrap_or(Path::new("."));
+        let drafted = CharterSpec::parse(&specification)?.draft(folder, log_keys)?;
+        let file = DraftFile { charter: drafted.charter, names: drafted.card_names };
+        write_public(&self.out, &serde_json::to_vec_pretty(&file)?, Existing::Replace)?;
+        say.json(&json!({
+            "draft": self.out,
+            "log": file.charter.log,
+            "people": drafted.people,
+            "signers": drafted.signers,
+        }))
+    }
+}
+
+impl FoundInstitution {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let draft: DraftFile = read_json(&self.draft)?;
+        let signatures = self.signatures.iter().map(|path| read_json(path));
+        let signatures: Vec<SignatureFile> = signatures.collect::<Result<_>>()?;
+        let config = self.config.read()?;
+        let identity = DataDirectory::open(&config.data)?.identity()?;
+        // A log can't be founded twice, and this server couldn't sign its checkpoints.
+        if draft.charter.log_key != identity.log_key {
+            bail!(
+                "the draft has another server's keys: run `strongroom-server charter draft` here"
+            );
+        }
+        let genesis = wait_for(create_log(&config, &draft, &signatures))?;
+        // Last, because systemd starts the server when this file appears.
+        let pin = LogPin { genesis, server: identity.tls_public_key }.to_string();
+        write_durably(&config.data.join("pin"), format!("{pin}\n").as_bytes(), Existing::Replace)?;
+        say.json(&json!({ "genesis": genesis, "pin": pin }))
+    }
+}
+
+/// Creates the log, and stores the approvers' tokens and names. Returns the leaf of the first entry.
+async fn create_log(
+    config: &Config,
+    draft: &DraftFile,
+    signatures: &[SignatureFile],
+) -> Result<Digest> {
+    let charter = &draft.charter;
+    let tokens = signatures.iter().filter_map(|file| file.checked_token(charter).transpose());
+    let tokens = tokens.collect::<Result<Vec<_>>>()?;
+    // A wrong passphrase must be found before the log is founded.
+    let needs_state = !tokens.is_empty() || !draft.names.is_empty();
+    let log = log::open_configured(config).await?;
+    let state = if needs_state { Some(log::server_state(config).await?) } else { None };
+    let bus = Bus::open(Arc::clone(&log), clock::now).await?;
+    // After a crash below, the log has only this charter, and the same command does the rest.
+    let is_founded = log.head().position == Position::FIRST
+        && bus.read(|state| {
+            state.charter.in_force().is_ok_and(|first| *first == CharterInForce::from(charter))
+        });
+    if !is_founded {
+        let signatures = signatures.iter().map(|file| file.founding.clone()).collect();
+        let command = Command::Found(Founded { charter: Box::new(charter.clone()), signatures });
+        bus.execute(Request::new(command, Actor::Founders)).await?;
+    }
+    // Only now, because the keys that signed the tokens count only if this charter is the log's.
+    if let Some(state) = state {
+        names::replace(&state, &draft.names).await?;
+        for (token, approver) in tokens {
+            let expires_at = Some(days_from_now(DEFAULT_LIFETIME_DAYS));
+            let bounds = Bounds { expires_at, ..Bounds::default() };
+            let grant = Grant { person: approver.id, roles: approver.roles.clone(), bounds };
+            Tokens(state.clone()).admit(&token, grant, clock::now()).await?;
+        }
+    }
+    let records = log.read_from(Position::FIRST, 1).await?;
+    records.first().map(Record::leaf).context("the log is empty, although the charter was recorded")
+}

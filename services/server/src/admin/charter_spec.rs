@@ -1,0 +1,338 @@
+//! Reads the charter that founders write (TOML), and turns it into the text that they sign. Names of
+//! people stay in this file: the log contains only random ids.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Result, anyhow, bail, ensure};
+use serde::Deserialize;
+use strongroom_api::names::Names;
+use strongroom_cli::{
+    card::{ApproverCard, random_person},
+    policy::read_policy,
+    policy_file, read_json,
+};
+use strongroom_credentials::approval_key::ApprovalKey;
+use strongroom_domain::{
+    Bytes, Digest, LogId, PersonId, SignerId,
+    approval_key::ApprovalKey as EnrolledKey,
+    charter::{CharterText, Enrolment, Governance, Link, OutsideWitness, Person, Role, Witnessing},
+    policy::Label,
+    signer::Running,
+};
+
+/// `charter.toml`.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct CharterSpec {
+    name: Label,
+    log: Option<LogId>,
+    people: Vec<PersonSpec>,
+    /// The signers' cards, or their files `enrolment.json`, relative to this file.
+    #[serde(default)]
+    signers: Vec<PathBuf>,
+    #[serde(default)]
+    witnessing: WitnessingSpec,
+    governance: Governance,
+    policy: PolicySource,
+}
+
+/// Signers rely on cosignatures that are at most so many seconds old, unless the specification has
+/// another number.
+const DEFAULT_MAX_AGE_S: u64 = 600;
+
+/// The path of a policy file, relative to this file, or the policy itself.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum PolicySource {
+    File(PathBuf),
+    Inline(toml::Table),
+}
+
+#[derive(Default, Deserialize)]
+#[serde(deny_unknown_fields)]
+struct WitnessingSpec {
+    /// Default: [`DEFAULT_MAX_AGE_S`].
+    max_age_s: Option<u64>,
+    #[serde(default)]
+    outside: Vec<OutsideWitness>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct PersonSpec {
+    /// For the founders. The log contains only the id.
+    name: String,
+    /// The file that `strongroom approver new` wrote, relative to this file. It has an id, a key and an invitation.
+    card: Option<PathBuf>,
+    id: Option<PersonId>,
+    roles: BTreeSet<Role>,
+    #[serde(default)]
+    groups: BTreeSet<Label>,
+    #[serde(default)]
+    approval_keys: Vec<KeySpec>,
+    /// Directories that `strongroom key new` created, relative to this file.
+    #[serde(default)]
+    approval_key_files: Vec<PathBuf>,
+    /// The hash that `strongroom invite` printed.
+    invitation: Option<Digest>,
+    /// True for a program that approves transfers.
+    #[serde(default)]
+    program: bool,
+}
+
+impl PersonSpec {
+    /// Reads the person's key files, too. Their paths begin at `base`.
+    fn read(mut self, base: &Path) -> Result<Person> {
+        if let Some(path) = self.card.take() {
+            self.add_card(&base.join(path))?;
+        }
+        let mut approval_keys: Vec<EnrolledKey> =
+            self.approval_keys.into_iter().map(Into::into).collect();
+        for directory in &self.approval_key_files {
+            let key = ApprovalKey::public(&base.join(directory))?.public_key;
+            approval_keys.push(EnrolledKey::Ed25519 { key });
+        }
+        Ok(Person {
+            id: self.id.unwrap_or_else(random_person),
+            roles: self.roles,
+            groups: self.groups,
+            approval_keys,
+            invitation: self.invitation,
+            program: self.program,
+        })
+    }
+
+    fn add_card(&mut self, path: &Path) -> Result<()> {
+        let name = &self.name;
+        let Card::Approver { approver } = read_json(path)? else {
+            bail!("can't use the card of {name}: it is a signer's");
+        };
+        if self.id.is_some() || self.invitation.is_some() {
+            bail!("can't use the card of {name}: it has `id` and `invitation`, so leave these out");
+        }
+        self.id = Some(approver.id);
+        self.invitation = Some(approver.invitation_sha256);
+        self.approval_keys.push(KeySpec::Ed25519(approver.key.public_key));
+        Ok(())
+    }
+}
+
+/// An Ed25519 key in hex, or a key of any kind as the log writes it.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum KeySpec {
+    Ed25519(Bytes),
+    Any(EnrolledKey),
+}
+
+impl From<KeySpec> for EnrolledKey {
+    fn from(spec: KeySpec) -> Self {
+        match spec {
+            KeySpec::Ed25519(key) => Self::Ed25519 { key },
+            KeySpec::Any(key) => key,
+        }
+    }
+}
+
+/// The file `NAME.card`.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected the card of a signer or of an approver")]
+pub(crate) enum Card {
+    Signer { signer: EnrolmentFile, address: String },
+    Approver { approver: ApproverCard },
+}
+
+/// A signer's public keys, as its card and its `enrolment.json` have them. An offline signer has no witness key.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct EnrolmentFile {
+    pub(crate) signer: SignerId,
+    name: Label,
+    identity_key: Bytes,
+    sealing_key: Bytes,
+    running: Option<Running>,
+    witness_key: Option<Bytes>,
+}
+
+/// The log's public keys.
+pub(crate) struct LogKeys {
+    pub(crate) ed25519: Bytes,
+    pub(crate) ml_dsa_44: Bytes,
+}
+
+/// The text that founders sign, and the ids in it.
+pub(crate) struct CharterDraft {
+    pub(crate) charter: CharterText,
+    /// Each person's id, by the name in the specification.
+    pub(crate) people: BTreeMap<String, PersonId>,
+    /// Each signer's id, by the name in its enrolment.
+    pub(crate) signers: BTreeMap<Label, SignerId>,
+    /// The names of people with a card, which pages show.
+    pub(crate) card_names: Names,
+}
+
+impl CharterSpec {
+    pub(crate) fn parse(text: &str) -> Result<Self> {
+        toml::from_str(text)
+            .map_err(|error| anyhow!("the charter's specification can't be read: {error}"))
+    }
+
+    /// Gives ids to people who have none, and reads all files that the specification names. Relative
+    /// paths begin at `base`.
+    pub(crate) fn draft(self, base: &Path, log_keys: LogKeys) -> Result<CharterDraft> {
+        let mut person_ids = BTreeMap::new();
+        let mut people = Vec::new();
+        let mut card_names = Names::new();
+        for spec in self.people {
+            let name = spec.name.clone();
+            let has_card = spec.card.is_some();
+            let person = spec.read(base)?;
+            if has_card && let Ok(label) = Label::try_from(name.clone()) {
+                card_names.insert(person.id, label);
+            }
+            let is_new = person_ids.insert(name.clone(), person.id).is_none();
+            ensure!(is_new, "two people are called `{name}`: give them different names");
+            people.push(person);
+        }
+        let signers = self.signers.iter().map(|path| read_enrolment(&base.join(path)));
+        let signers: Vec<_> = signers.collect::<Result<_>>()?;
+        let signer_ids =
+            signers.iter().filter_map(|signer| Some((signer.label.clone()?, signer.id))).collect();
+        // The file has no version. The first policy of a log is version 1.
+        let policy = match self.policy {
+            PolicySource::Inline(table) => policy_file::read(&toml::to_string(&table)?, 1)?,
+            PolicySource::File(path) => read_policy(&base.join(path), 1)?,
+        };
+        let log = self.log.unwrap_or_else(|| LogId(uuid::Uuid::now_v7()));
+        let WitnessingSpec { max_age_s, outside } = self.witnessing;
+        let witnessing = Witnessing { max_age_s: max_age_s.unwrap_or(DEFAULT_MAX_AGE_S), outside };
+        let charter = CharterText {
+            edition: strongroom_domain::charter::NEWEST_EDITION,
+            log,
+            name: self.name,
+            log_key: log_keys.ed25519,
+            log_key_ml_dsa_44: log_keys.ml_dsa_44,
+            people,
+            signers,
+            witnessing,
+            governance: self.governance,
+            policy,
+        };
+        charter.check()?;
+        Ok(CharterDraft { charter, people: person_ids, signers: signer_ids, card_names })
+    }
+}
+
+/// Reads a signer's card, or its `enrolment.json`.
+fn read_enrolment(path: &Path) -> Result<Enrolment> {
+    let file = match read_json(path) {
+        Ok(Card::Signer { signer, .. }) => signer,
+        Ok(Card::Approver { .. }) | Err(_) => read_json(path)?,
+    };
+    Ok(Enrolment {
+        id: file.signer,
+        identity_key: file.identity_key,
+        sealing_key: file.sealing_key,
+        link: Link::new(file.witness_key),
+        label: Some(file.name),
+        running: file.running,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::fmt::Write as _;
+
+    use std::path::Path;
+
+    use ed25519_dalek::SigningKey;
+    use strongroom_domain::{Refusal, Rule, charter::ML_DSA_44_KEY_BYTES};
+
+    use super::*;
+
+    fn public_key_hex(seed: u8) -> String {
+        hex::encode(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes())
+    }
+
+    fn log_keys() -> LogKeys {
+        LogKeys {
+            ed25519: public_key_hex(99).parse().unwrap(),
+            ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]),
+        }
+    }
+
+    const P256_KEY: &str = "036b17d1f2e12c4247f8bce6e563a440f277037d812deb33a0f4a13945d898c296";
+
+    /// Three approvers, one of them with a P-256 key, and an administrator who is invited.
+    fn people(groups: &str) -> String {
+        let mut text = String::new();
+        for (seed, name) in (1..).zip(["ada", "bob"]) {
+            let _ = write!(
+                text,
+                "[[people]]\nname = \"{name}\"\nroles = [\"approver\"]\n{groups}\n\
+             approval_keys = [\"{}\"]\n",
+                public_key_hex(seed)
+            );
+        }
+        let _ = write!(
+            text,
+            "[[people]]\nname = \"cyd\"\nroles = [\"approver\"]\n{groups}\n\
+         approval_keys = [{{ p256 = {{ key = \"{P256_KEY}\" }} }}]\n"
+        );
+        text + &format!(
+            "[[people]]\nname = \"root\"\nroles = [\"administrator\"]\ninvitation = \"{}\"\n",
+            "07".repeat(32)
+        )
+    }
+
+    fn specification(governance: &str) -> String {
+        format!(
+            "name = \"bank\"\n{}[governance]\npolicy_delay_s = 3600\n{governance}\
+         [witnessing]\nmax_age_s = 60\n\
+         outside = [{{ name = \"w.example\", algorithm = \"ed25519\", key = \"{}\" }}]\n\
+         [policy]\nschema = 1\nproposals-stay-open = \"24h\"\n\
+         [[policy.rule]]\nid = \"paying\"\npermit = true\n\
+         [[policy.rule]]\nid = \"two\"\napprovals = [\"2 of treasury\"]\n",
+            people("groups = [\"treasury\"]"),
+            public_key_hex(50)
+        )
+    }
+
+    const GOVERNANCE: &str = "policy = [{ approvals = 2, group = \"treasury\" }]\n\
+                     people = [{ approvals = 2, group = \"treasury\" }]\n\
+                     keys = [{ approvals = 2, group = \"treasury\" }]\n\
+                     release = [{ approvals = 2, group = \"treasury\" }]\n";
+
+    fn draft(text: &str) -> Result<CharterDraft> {
+        CharterSpec::parse(text)?.draft(Path::new("/nowhere"), log_keys())
+    }
+
+    #[test]
+    fn a_specification_becomes_a_charter() {
+        let drafted = draft(&specification(GOVERNANCE)).unwrap();
+        let charter = &drafted.charter;
+        assert_eq!(charter.governance.policy_delay_s, 3_600);
+        assert_eq!(charter.policy.rules.len(), 2);
+        assert_eq!((charter.witnessing.max_age_s, charter.witnessing.outside.len()), (60, 1));
+        let approves_with = |name: &str, key: &str| {
+            let person = charter.people.iter().find(|person| person.id == drafted.people[name]);
+            person.unwrap().approval_key(&key.parse().unwrap()).is_some()
+        };
+        assert!(approves_with("cyd", P256_KEY) && !approves_with("ada", P256_KEY));
+        assert!(approves_with("ada", &public_key_hex(1)));
+    }
+
+    #[test]
+    fn quorums_that_nobody_could_reach_are_refused() {
+        let strangers = GOVERNANCE.replace("treasury", "nobody");
+        let refusal = |governance: &str| {
+            draft(&specification(governance)).err().unwrap().downcast::<Refusal>().unwrap()
+        };
+        assert_eq!(refusal(&strangers).rule, Rule::QuorumUnmeetable);
+        let weak = GOVERNANCE.replacen("approvals = 2", "approvals = 1", 1);
+        assert!(draft(&specification(&weak)).is_err_and(|error| error.is::<Refusal>()));
+    }
+}

@@ -1,0 +1,233 @@
+//! `strongroom-server check`: tries everything that a server needs, and says what to do. It is safe beside a running server.
+
+use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
+
+use crate::{
+    admin::{ServerConfigFile, hardening, log},
+    check_configuration,
+    data_directory::DataDirectory,
+};
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use clap::Args;
+use strongroom_api::config::Config;
+use strongroom_cli::{Say, wait_for};
+use strongroom_http::direct_client;
+use strongroom_rpc::NodeConfig;
+use strongroom_secrets::free_disk_bytes;
+use tokio::{
+    net::TcpStream,
+    time::{sleep, timeout},
+};
+
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
+/// The server and its signers may just have started, so they are asked so often, once a second.
+const MAX_ATTEMPTS: u32 = 20;
+const MIN_FREE_BYTES: u64 = 1 << 30;
+/// The package's timer makes one every hour.
+const MAX_BACKUP_AGE: Duration = Duration::from_hours(2);
+/// Searching more blocks than these for deposits takes hours.
+const MAX_NEEDLESS_BLOCKS: u64 = 10_000;
+
+#[derive(Args)]
+pub(crate) struct ServerCheck {
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+/// Prints a line for each check, and counts those that failed.
+struct Checklist<'a, 'b> {
+    say: &'a mut Say<'b>,
+    failures: u32,
+}
+
+impl Checklist<'_, '_> {
+    /// Payments need this.
+    fn require(&mut self, subject: &str, result: Result<String>) -> Result<()> {
+        self.failures += u32::from(result.is_err());
+        self.print(subject, result, "FAILED")
+    }
+
+    /// Payments work without this.
+    fn advise(&mut self, subject: &str, result: Result<String>) -> Result<()> {
+        self.print(subject, result, "warning")
+    }
+
+    fn print(&mut self, subject: &str, result: Result<String>, bad: &str) -> Result<()> {
+        self.say.text(&match result {
+            Ok(detail) => format!("ok       {subject}: {detail}\n"),
+            Err(error) => format!("{bad:<8} {subject}: {error:#}\n"),
+        })
+    }
+}
+
+impl ServerCheck {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        // A child that runs as the server's user could be taken over by that user, with root's terminal.
+        let clock = clock();
+        let config = self.config.read()?;
+        let mut list = Checklist { say, failures: 0 };
+        wait_for(check_all(&config, &mut list))?;
+        list.advise("clock", clock)?;
+        for (subject, result) in hardening::checks(&config) {
+            list.advise(subject, result)?;
+        }
+        ensure!(list.failures == 0, "{} checks failed", list.failures);
+        Ok(())
+    }
+}
+
+async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> {
+    let configuration = check_configuration(config).map(|()| "the server accepts it".to_owned());
+    list.require("configuration", configuration.map_err(|error| anyhow!("{error}")))?;
+    list.require("log", first_entry(config).await)?;
+    // A gate answers only the running server, which opens an alarm if it can't reach one.
+    for node in config.nodes.iter().filter(|node| node.gate_key.is_none()) {
+        check_node(node, list).await?;
+    }
+    let server = format!("http://{}", config.listen);
+    // Waiting is pointless if the server can't start.
+    let attempts = if list.failures == 0 { MAX_ATTEMPTS } else { 1 };
+    let metrics = match config.monitor {
+        Some(monitor) => Some(metrics_when_ready(monitor, config.signers.len(), attempts).await),
+        None => None,
+    };
+    let is_ready = fetch(&format!("{server}/readyz")).await.map(|_| format!("ready at {server}"));
+    list.require(
+        "server",
+        is_ready.context("unless it is a standby, see `journalctl -u strongroom`"),
+    )?;
+    for signer in &config.signers {
+        list.require(&format!("signer {}", signer.id), listens(&signer.address).await)?;
+    }
+    match metrics {
+        Some(Ok(metrics)) => {
+            list.require("signers", all_reached(&metrics, config.signers.len()))?;
+            list.advise("alarms", no_alarms(&metrics))?;
+        }
+        Some(Err(error)) => list.require("signers", Err(error))?,
+        None => {
+            let reason =
+                anyhow!("set `monitor`, because only there the server says whom it reaches");
+            list.require("signers", Err(reason))?;
+        }
+    }
+    if let Some(origin) = &config.sign_in.origin {
+        let answer = fetch(&format!("{origin}/healthz")).await.map(|_| format!("{origin} answers"));
+        list.advise("origin", answer.context("try it from a laptop, and look at the proxy"))?;
+    }
+    list.advise("disk", free_space(&config.data))?;
+    list.advise("backup", last_backup(&config.data))
+}
+
+async fn first_entry(config: &Config) -> Result<String> {
+    let rows = log::audit_configured(config).await?.raw_after(0, 1).await?;
+    ensure!(!rows.is_empty(), "it is empty: run `strongroom-server charter found`");
+    Ok(format!("{} has the charter", config.log_location()))
+}
+
+async fn check_node(node: &NodeConfig, list: &mut Checklist<'_, '_>) -> Result<()> {
+    let subject = format!("node {}", node.network);
+    let height = node_height(node).await;
+    let is_slow =
+        node.birth_height == 0 && height.as_ref().is_ok_and(|height| *height > MAX_NEEDLESS_BLOCKS);
+    list.require(&subject, height.map(|height| format!("at height {height}")))?;
+    if let Some(warning) = node.network.preview_warning() {
+        list.advise(&subject, Err(anyhow!(warning)))?;
+    }
+    if is_slow {
+        let reason =
+            anyhow!("set `birth_height` before the first wallet, or all blocks are searched");
+        list.advise(&subject, Err(reason))?;
+    }
+    Ok(())
+}
+
+async fn node_height(node: &NodeConfig) -> Result<u64> {
+    let no_gate = |_| Err("only the server can ask a gate".to_owned());
+    let clients = NodeConfig::clients(std::slice::from_ref(node), no_gate)?;
+    let client = clients.get(&node.network).context("it has no client")?;
+    let tip = timeout(ANSWER_TIMEOUT, client.tip()).await.context("it doesn't answer")?;
+    Ok(tip.map_err(|error| anyhow!("{error}"))?.height)
+}
+
+async fn listens(address: &str) -> Result<String> {
+    let connect =
+        async { anyhow::Ok(timeout(ANSWER_TIMEOUT, TcpStream::connect(address)).await??) };
+    connect.await.with_context(|| format!("is it pinned, and does a firewall block {address}?"))?;
+    Ok(format!("listens at {address}"))
+}
+
+async fn fetch(url: &str) -> Result<String> {
+    let response = direct_client(ANSWER_TIMEOUT)?.get(url).send().await?;
+    ensure!(response.status().is_success(), "{url} answers {}", response.status());
+    Ok(response.text().await?)
+}
+
+/// Returns the server's metrics once it has reached all signers, or those of the last attempt.
+async fn metrics_when_ready(monitor: SocketAddr, signers: usize, attempts: u32) -> Result<String> {
+    for _ in 1..attempts {
+        match active_metrics(monitor).await {
+            Ok(metrics) if all_reached(&metrics, signers).is_ok() => return Ok(metrics),
+            _ => sleep(Duration::from_secs(1)).await,
+        }
+    }
+    active_metrics(monitor).await
+}
+
+async fn active_metrics(monitor: SocketAddr) -> Result<String> {
+    let metrics = fetch(&format!("http://{monitor}/metrics")).await;
+    let metrics = metrics.context("the server doesn't answer at `monitor`")?;
+    ensure!(
+        total(&metrics, "strongroom_active") == 1,
+        "unknown while the server waits for the log"
+    );
+    Ok(metrics)
+}
+
+/// Adds up a metric's values for all labels.
+fn total(metrics: &str, name: &str) -> usize {
+    let lines = metrics.lines().filter(|line| line.split([' ', '{']).next() == Some(name));
+    lines.filter_map(|line| line.rsplit(' ').next()?.parse::<usize>().ok()).sum()
+}
+
+fn all_reached(metrics: &str, signers: usize) -> Result<String> {
+    let reached = total(metrics, "strongroom_signers_reached");
+    ensure!(
+        reached >= signers && total(metrics, "strongroom_signers_away") == 0,
+        "the server talks to {reached} of {signers}: compare their pins, and see /security"
+    );
+    Ok(format!("the server talks to all {reached}"))
+}
+
+fn no_alarms(metrics: &str) -> Result<String> {
+    let alarms = total(metrics, "strongroom_alarms_open");
+    ensure!(alarms == 0, "{alarms} are open, such as for a signer's clock: see /security");
+    Ok("none is open".to_owned())
+}
+
+fn clock() -> Result<String> {
+    let answer =
+        Command::new("timedatectl").args(["show", "--value", "-p", "NTPSynchronized"]).output();
+    if !answer.is_ok_and(|answer| answer.stdout.starts_with(b"yes")) {
+        bail!("`timedatectl` doesn't say that it is synchronised. Signers refuse a wrong time");
+    }
+    Ok("synchronised".to_owned())
+}
+
+fn free_space(data: &Path) -> Result<String> {
+    let bytes =
+        free_disk_bytes(data).with_context(|| format!("can't measure {}", data.display()))?;
+    let detail = format!("{} MiB are free in {}", bytes >> 20, data.display());
+    ensure!(bytes >= MIN_FREE_BYTES, "only {detail}");
+    Ok(detail)
+}
+
+fn last_backup(data: &Path) -> Result<String> {
+    let Ok(file) = fs::metadata(DataDirectory::open(data)?.last_backup()) else {
+        bail!("there is none yet: run `strongroom-server backup FOLDER`");
+    };
+    let age = file.modified()?.elapsed().unwrap_or_default();
+    let detail = format!("the last one is {} minutes old", age.as_secs() / 60);
+    ensure!(age <= MAX_BACKUP_AGE, "{detail}: look at its timer");
+    Ok(detail)
+}

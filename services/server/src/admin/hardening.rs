@@ -1,0 +1,141 @@
+//! The settings that put funds at risk although withdrawals work. `strongroom-server check` warns about each of them.
+
+use std::{fs, os::unix::fs::MetadataExt as _, path::Path};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use strongroom_api::{access::Tokens, config::Config};
+use strongroom_cli::wait_for;
+use strongroom_domain::policy::{FindingKind, lint, lint_observers};
+use strongroom_rpc::NodeConfig;
+use strongroom_secrets::confidential_url;
+use strongroom_service::clock;
+
+use crate::admin::{
+    log::server_state,
+    token::{days_from_now, read_charter},
+};
+
+/// With a longer interval between comparisons, a theft can go unnoticed for more than a day.
+const MAX_COMPARISON_INTERVAL_S: u64 = 86_400;
+/// Operators are warned so many days before an API token expires.
+const EXPIRY_NOTICE_DAYS: u16 = 30;
+
+/// Returns the subject and result of each check. An error is a warning, and says what to do.
+pub(crate) fn checks(config: &Config) -> Vec<(&'static str, Result<String>)> {
+    vec![
+        ("reconciliation", reconciliation(config)),
+        ("policy", policy(config)),
+        ("passphrase", passphrase(&config.passphrase_file, &config.data)),
+        ("API tokens", wait_for(tokens(config))),
+        ("node connections", node_connections(&config.nodes)),
+        ("alerts", alerts(config)),
+        ("controls", controls(config)),
+    ]
+}
+
+fn reconciliation(config: &Config) -> Result<String> {
+    let settings = config.reconciliation.context(
+        "it is off, so the server won't notice a theft: add [reconciliation] \
+         (docs/operate/reconciliation.md)",
+    )?;
+    let detail =
+        format!("wallets are compared with their chains every {} seconds", settings.every_s);
+    ensure!(settings.every_s <= MAX_COMPARISON_INTERVAL_S, "{detail}: lower `every_s`");
+    Ok(detail)
+}
+
+/// Reports missing observers, and whatever else the policy in force leaves unlimited.
+fn policy(config: &Config) -> Result<String> {
+    let charter = read_charter(config)?;
+    let charter = charter.in_force()?;
+    let to_enroll = charter.observers_to_enroll();
+    // With too few observers, it is beside the point that none of them may be away.
+    let enrolled = (to_enroll == 0).then(|| charter.observers().count());
+    let mut findings = lint_observers(&charter.policy, enrolled);
+    findings.extend(lint(&charter.policy, &charter.groups()));
+    let holes = findings.iter().filter(|finding| finding.kind == FindingKind::Hole);
+    let mut warnings: Vec<_> =
+        holes.map(|hole| format!("{}: {}", hole.rule, hole.reason)).collect();
+    if to_enroll > 0 {
+        warnings.push(format!(
+            "deposits wait for observers: enroll {to_enroll} more (docs/operate/observers.md)"
+        ));
+    }
+    unless_warnings(&warnings, "every public network requires an observer")
+}
+
+fn passphrase(file: &Path, data: &Path) -> Result<String> {
+    let device = |path: &Path| {
+        let metadata = fs::metadata(path).with_context(|| format!("can't read {}", path.display()));
+        metadata.map(|metadata| metadata.dev())
+    };
+    ensure!(
+        device(file)? != device(data)?,
+        "{} is on the same file system as the keys that it encrypts, so a stolen disk or snapshot \
+         has both: keep it in memory (tmpfs) or on another device",
+        file.display()
+    );
+    Ok("it is on another file system than the server's keys".to_owned())
+}
+
+async fn tokens(config: &Config) -> Result<String> {
+    let now = clock::now();
+    let mut warnings = Vec::new();
+    for listed in Tokens(server_state(config).await?).list().await? {
+        let bounds = &listed.record.grant.bounds;
+        if listed.record.revoked_at.is_some() || bounds.has_expired(now) {
+            continue;
+        }
+        let problem = match bounds.expires_at {
+            None => "never expires".to_owned(),
+            Some(at) if at <= days_from_now(EXPIRY_NOTICE_DAYS) => format!("expires at {at}"),
+            Some(_) => continue,
+        };
+        warnings.push(format!(
+            "{} {problem}: replace it with `strongroom-server token issue`, and revoke it",
+            listed.token
+        ));
+    }
+    unless_warnings(&warnings, "all expire, but none soon")
+}
+
+fn node_connections(nodes: &[NodeConfig]) -> Result<String> {
+    let unencrypted =
+        nodes.iter().filter(|node| confidential_url::<reqwest::Url>(&node.url).is_none());
+    let warning = |node: &NodeConfig| {
+        format!(
+            "an attacker on the network can forge the responses of the {} node: use https:// or a \
+             local tunnel",
+            node.network
+        )
+    };
+    unless_warnings(&unencrypted.map(warning).collect::<Vec<_>>(), "all use TLS, or are local")
+}
+
+fn alerts(config: &Config) -> Result<String> {
+    if config.mail.is_some() {
+        return Ok("they are sent by e-mail".to_owned());
+    }
+    let mut webhooks = config.webhooks.iter();
+    if webhooks.any(|webhook| webhook.wants("alarm.opened")) {
+        return Ok("they are sent to a webhook".to_owned());
+    }
+    bail!(
+        "the server notifies no one of a shortfall: add [mail] or a webhook for `alarm.*`, unless \
+         Prometheus pages you (docs/operate/monitoring.md)"
+    )
+}
+
+fn controls(config: &Config) -> Result<String> {
+    let controls = config.controls.as_ref();
+    let controls = controls.context("no audit controls are checked: add [controls]")?;
+    Ok(format!("those in {} are checked", controls.folder.display()))
+}
+
+/// Returns `detail`, or an error with a line for each warning.
+fn unless_warnings(warnings: &[String], detail: &str) -> Result<String> {
+    if warnings.is_empty() {
+        return Ok(detail.to_owned());
+    }
+    Err(anyhow!(warnings.join("\n         ")))
+}

@@ -1,0 +1,161 @@
+//! `strongroom-server ledger`: copies, exports and recovers a log. It never changes an entry.
+
+use std::{io::BufWriter, path::PathBuf, sync::Arc};
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use indicatif::{ProgressBar, ProgressStyle};
+use serde_json::json;
+use strongroom_cli::{Say, wait_for};
+use strongroom_eventlog::export::Writer;
+use strongroom_secrets::{act_as_owner_of, read_secret};
+use strongroom_store::{
+    ExportFile, LogLocation, Position,
+    copy::{check, copy},
+};
+
+use crate::{
+    admin::{ServerConfigFile, config_file::OutputFile, log, resumption::ResumptionCommand},
+    data_directory::DataDirectory,
+    log_backend, recovery,
+};
+
+#[derive(Subcommand)]
+pub(crate) enum LedgerCommand {
+    /// Copy a log to another backend, and verify the copy. Continues a copy that was interrupted.
+    Copy(CopyLog),
+    /// Write the server's log to a file for `strongroom-replay`. The server can run meanwhile.
+    Export(Export),
+    /// Add the entries that the log lacks, from the signers. Stop the server first.
+    Recover(Recover),
+    /// Continue a log from an earlier entry, if all copies of the later ones are lost. A quorum must
+    /// agree.
+    #[command(subcommand)]
+    Resumption(ResumptionCommand),
+}
+
+impl LedgerCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Copy(copy) => copy.run(say),
+            Self::Export(export) => export.run(say),
+            Self::Recover(recover) => recover.run(say),
+            Self::Resumption(resumption) => resumption.run(say),
+        }
+    }
+}
+
+/// Shows a counter of entries if standard error is a terminal. It disappears when the returned function is dropped.
+pub(super) fn progress(action: &'static str) -> impl Fn(Position) {
+    let bar = ProgressBar::new_spinner().with_message(action);
+    if let Ok(style) = ProgressStyle::with_template("{spinner} {msg} {pos} ({per_sec})") {
+        bar.set_style(style);
+    }
+    move |position| bar.set_position(position.get())
+}
+
+#[derive(Args)]
+pub(crate) struct CopyLog {
+    /// The log to copy: a path, `sqlite:PATH`, `postgres://…` or `kurrentdb://…`. Stop its server first.
+    #[arg(long, value_name = "LOCATION")]
+    from: String,
+    /// Where to copy the log: an empty location, or an interrupted copy.
+    #[arg(long, value_name = "LOCATION")]
+    to: String,
+    /// File with the source database's password. Its mode must be 0600.
+    #[arg(long, value_name = "FILE")]
+    from_password_file: Option<PathBuf>,
+    /// File with the target database's password. Its mode must be 0600.
+    #[arg(long, value_name = "FILE")]
+    to_password_file: Option<PathBuf>,
+}
+
+impl CopyLog {
+    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let source_location = log::location(&self.from)?;
+        let target_location = log::location(&self.to)?;
+        // SQLite creates files beside a log, which the server couldn't open if they were root's.
+        for location in [&target_location, &source_location] {
+            if let LogLocation::Sqlite(path) = location {
+                act_as_owner_of(&std::path::absolute(path)?.with_file_name("."))?;
+            }
+        }
+        let source_options = log::options(self.from_password_file.as_ref());
+        let target_options = log::options(self.to_password_file.as_ref());
+        let copied = wait_for(async {
+            // The source is read completely first, so that a damaged one creates no target.
+            let mut source = log_backend::audit(&source_location, &source_options).await?;
+            check(source.as_mut()).await?;
+            let target = log_backend::open(&target_location, &target_options).await?;
+            Ok(copy(source.as_mut(), target.as_ref(), progress("copied")).await?)
+        })?;
+        say.json(&json!({
+            "copied": copied.entries,
+            "answers": copied.outcomes,
+            "head": copied.head,
+            "tree": copied.tree,
+        }))
+    }
+}
+
+#[derive(Args)]
+pub(crate) struct Export {
+    #[command(flatten)]
+    config: ServerConfigFile,
+    /// Where to write the export: a new file.
+    #[arg(long, value_name = "FILE")]
+    to: PathBuf,
+}
+
+impl Export {
+    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let out = OutputFile::create(&self.to)?;
+        let mut writer = Writer::new(BufWriter::new(out.file()));
+        let show_progress = progress("exported");
+        let mut entries = Position::START;
+        log::each_row(&self.config.read()?, |row| {
+            entries = entries.next().unwrap_or(Position::LAST);
+            show_progress(entries);
+            Ok(writer.write(&row.entry, &row.payload)?)
+        })?;
+        drop(show_progress);
+        writer.finish()?;
+        out.finish()?;
+        say.json(&json!({ "export": self.to, "entries": entries }))
+    }
+}
+
+/// The text with which commands say what recovered entries lack.
+pub(super) const LOST_ANSWERS: &str = "answers to idempotency keys of the recovered entries: a \
+                                       repeated request of those is decided anew";
+
+#[derive(Args)]
+pub(crate) struct Recover {
+    #[command(flatten)]
+    config: ServerConfigFile,
+    /// Read a signer's `log.jsonl` or an export instead of asking the signers. An empty log needs this.
+    #[arg(long, value_name = "FILE")]
+    from: Option<PathBuf>,
+}
+
+impl Recover {
+    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let config = self.config.read()?;
+        let directory = DataDirectory::open(&config.data)?;
+        let report = wait_for(async {
+            let log = log_backend::open(&config.log_location(), &config.log_options()).await?;
+            let before = log.head().position.get();
+            let show = progress("recovered");
+            if let Some(file) = &self.from {
+                copy(&mut ExportFile::open(file)?, log.as_ref(), show).await?;
+            } else {
+                let (tls, _) = directory.keys(&read_secret(&config.passphrase_file)?)?;
+                recovery::recover(&config, Arc::clone(&log), &tls, show).await?;
+            }
+            let head = log.head();
+            let recovered = head.position.get().saturating_sub(before);
+            Ok(json!({ "recovered": recovered, "head": head, "lost": LOST_ANSWERS }))
+        })?;
+        say.json(&report)
+    }
+}

@@ -1,0 +1,91 @@
+//! Opens the log that the configuration or a command names, and reads it while a server writes to it.
+
+use std::{fmt::Display, path::PathBuf, sync::Arc};
+
+use crate::{data_directory::DataDirectory, log_backend};
+use anyhow::{Result, anyhow};
+use strongroom_api::config::Config;
+use strongroom_cli::wait_for;
+use strongroom_domain::{Recorded, State, audit::Audited};
+use strongroom_eventlog::Chain;
+use strongroom_secrets::read_secret;
+use strongroom_service::state::{MOVED_EXTENSION, ServerState};
+use strongroom_store::{
+    AppendLog, LocationError, LogLocation, OpenError, Options, PAGE_LIMIT, RawLog, RawRow,
+};
+
+/// Opens the server's log for writing. Only one process can do this.
+pub(super) async fn open_configured(config: &Config) -> Result<Arc<dyn AppendLog>> {
+    // Otherwise a mistake in `data` would create an empty log.
+    DataDirectory::open(&config.data)?;
+    Ok(log_backend::open(&config.log_location(), &config.log_options()).await?)
+}
+
+/// Opens the server's log for reading. The server can write to it meanwhile.
+pub(super) async fn audit_configured(config: &Config) -> Result<Box<dyn RawLog>> {
+    Ok(log_backend::audit(&config.log_location(), &config.log_options()).await?)
+}
+
+/// Opens what the log's servers remember besides it, such as API tokens. They can run meanwhile.
+///
+/// Fails if the log isn't in the data directory and the configuration doesn't say so, because this would open another
+/// state than the servers use. There a token would seem to be revoked, and still work.
+pub(super) async fn server_state(config: &Config) -> Result<ServerState> {
+    let directory = DataDirectory::open(&config.data)?;
+    let file = directory.state();
+    let is_moved = file.with_extension(MOVED_EXTENSION).exists();
+    if config.log_store.location.is_none() && (is_moved || !directory.log().exists()) {
+        let reason = "the log isn't in the data directory: set its location in [log_store]";
+        return Err(OpenError::Refused(reason.to_owned()).into());
+    }
+    let sealer = Arc::new(directory.sealer(&read_secret(&config.passphrase_file)?)?);
+    Ok(ServerState::open(&config.log_location(), &config.log_options(), &file, sealer).await?)
+}
+
+/// Clap can't parse this, because it would print a wrong text, which may contain a password.
+pub(super) fn location(text: &str) -> Result<LogLocation, OpenError> {
+    text.parse().map_err(|error: LocationError| OpenError::Refused(error.to_string()))
+}
+
+pub(super) fn options(password_file: Option<&PathBuf>) -> Options {
+    Options { password_file: password_file.cloned(), ..Options::default() }
+}
+
+/// Calls `each` with every entry of the server's log, without verifying it.
+pub(super) fn each_row(config: &Config, mut each: impl FnMut(&RawRow) -> Result<()>) -> Result<()> {
+    wait_for(async {
+        let mut log = audit_configured(config).await?;
+        let mut stored_position = 0;
+        loop {
+            let page = log.raw_after(stored_position, PAGE_LIMIT).await?;
+            let Some(last) = page.last() else { return Ok(()) };
+            stored_position = last.stored_position;
+            page.iter().try_for_each(&mut each)?;
+        }
+    })
+}
+
+/// Returns the state at the end of the log.
+pub(super) fn state(config: &Config) -> Result<State> {
+    walk(config, |_, _, _| Ok(())).map(|audited| audited.state().clone())
+}
+
+/// Verifies the log, and calls `each` with every entry, the state before it, and who caused it.
+pub(super) fn walk(
+    config: &Config,
+    mut each: impl FnMut(&State, &Recorded, &str) -> Result<()>,
+) -> Result<Audited> {
+    let mut chain = Chain::start();
+    let mut audited = Audited::default();
+    each_row(config, |row| {
+        let wrong = |reason: &dyn Display| {
+            anyhow!("entry {} of the log is wrong: {reason}", row.stored_position)
+        };
+        let entry = chain.extend(&row.entry, &row.payload).map_err(|error| wrong(&error))?;
+        let recorded = Recorded::read(&entry, chain.head().leaf, &row.payload);
+        let recorded = recorded.map_err(|error| wrong(&error))?;
+        each(audited.state(), &recorded, entry.actor)?;
+        strongroom_chains::accept(&mut audited, &recorded, |_, _| ()).map_err(|error| wrong(&error))
+    })?;
+    Ok(audited)
+}

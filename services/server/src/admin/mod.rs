@@ -1,0 +1,167 @@
+//! The commands of `strongroom-server`: running the server, and the administration that needs its files.
+//!
+//! Secrets come from files, because arguments and the environment are visible to other users.
+
+mod backup;
+mod charter;
+mod charter_spec;
+mod check;
+mod config_file;
+mod hardening;
+mod identity;
+mod ledger;
+mod log;
+mod policy;
+mod rehearsal;
+mod report;
+mod rescan;
+mod reserves;
+mod resumption;
+mod setup;
+mod token;
+
+use std::{collections::BTreeMap, path::PathBuf};
+
+use anyhow::{Result, anyhow};
+use clap::{Args, Parser, Subcommand};
+use serde::Deserialize;
+use serde_json::json;
+use strongroom_api::names::{self, Contact, Contacts};
+use strongroom_cli::{Say, explain_refusal, log_warnings, read_json, wait_for};
+use strongroom_domain::{PersonId, policy::Label};
+use strongroom_store::OpenError;
+
+use config_file::ServerConfigFile;
+
+/// Run and administer the Strongroom custody server.
+#[derive(Parser)]
+#[command(name = "strongroom-server", version = option_env!("STRONGROOM_RELEASE").unwrap_or(env!("CARGO_PKG_VERSION")))]
+pub struct ServerArguments {
+    #[command(subcommand)]
+    command: Command,
+}
+
+#[derive(Subcommand)]
+enum Command {
+    /// Write a new server's configuration, charter and policy, and create its keys.
+    Setup(setup::ServerSetup),
+    /// Try everything that the server needs, and say what to do.
+    Check(check::ServerCheck),
+    /// Store people's names for the server's pages, and their e-mail addresses. The log has only their ids.
+    Names(StoreNames),
+    /// Draft and record the charter, with which a log begins.
+    #[command(subcommand)]
+    Charter(charter::CharterCommand),
+    /// Copy, export and recover the log. Stop the server first, except for `export`.
+    #[command(subcommand)]
+    Ledger(ledger::LedgerCommand),
+    /// Give the server new keys or a new passphrase, such as after a break-in.
+    #[command(subcommand)]
+    Identity(identity::IdentityCommand),
+    /// Back up the log, the server's state, its keys and its configuration. The server can run meanwhile.
+    Backup(backup::BackUpServer),
+    /// Fill what is empty from a backup, and get later entries from the signers. Never overwrites anything.
+    Restore(backup::RestoreServer),
+    /// Search a network's old blocks for deposits again. No deposit is credited twice. The server can run meanwhile.
+    Rescan(rescan::Rescan),
+    /// Create, list and revoke API tokens. The server can run meanwhile.
+    #[command(subcommand)]
+    Token(token::TokenCommand),
+    /// Export proofs of reserves, and hide their totals.
+    #[command(subcommand)]
+    Reserves(reserves::ReservesCommand),
+    /// Write evidence for auditors.
+    #[command(subcommand)]
+    Report(report::ReportCommand),
+    /// Show the policy, and check a new one against the log.
+    #[command(subcommand)]
+    Policy(policy::PolicyCommand),
+    /// Run the server until SIGTERM or SIGINT.
+    Serve(ServerConfigFile),
+}
+
+impl ServerArguments {
+    /// Runs the command. Its error is a message for the administrator.
+    pub fn run(self, say: &mut Say<'_>) -> Result<()> {
+        if matches!(self.command, Command::Ledger(_) | Command::Restore(_)) {
+            log_warnings();
+        }
+        self.command.run(say).map_err(|error| {
+            if error.is::<OpenError>() {
+                anyhow!("can't open the log: {error}")
+            } else {
+                explain_refusal(error)
+            }
+        })
+    }
+}
+
+impl Command {
+    fn run(self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Setup(setup) => setup.run(say),
+            Self::Check(check) => check.run(say),
+            Self::Names(names) => names.run(say),
+            Self::Charter(charter) => charter.run(say),
+            Self::Ledger(ledger) => ledger.run(say),
+            Self::Identity(identity) => identity.run(say),
+            Self::Backup(backup) => backup.run(say),
+            Self::Restore(restore) => restore.run(say),
+            Self::Rescan(rescan) => rescan.run(say),
+            Self::Token(token) => token.run(say),
+            Self::Reserves(reserves) => reserves.run(say),
+            Self::Report(report) => report.run(say),
+            Self::Policy(policy) => policy.run(say),
+            Self::Serve(config) => serve(&config),
+        }
+    }
+}
+
+#[derive(Args)]
+struct StoreNames {
+    /// A JSON file with a name for each person's id: {"0193…": "Anna Keller"}. A person keeps their e-mail address,
+    /// unless they have {"name": …, "email": …} there. Whoever isn't in the file loses both. Delete it afterwards.
+    file: PathBuf,
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+/// A person in the file of `strongroom-server names`.
+#[derive(Deserialize)]
+#[serde(untagged, expecting = "expected a name, or `name` and `email`, for each person's id")]
+enum NameOrContact {
+    Name(Label),
+    Contact(Contact),
+}
+
+impl StoreNames {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let people: BTreeMap<PersonId, NameOrContact> = read_json(&self.file)?;
+        let config = self.config.read()?;
+        let replace = |contacts: &mut Contacts| {
+            contacts.retain(|person, _| people.contains_key(person));
+            for (person, entry) in &people {
+                let contact = contacts.entry(*person).or_default();
+                match entry {
+                    NameOrContact::Name(name) => contact.name = Some(name.clone()),
+                    NameOrContact::Contact(new_contact) => contact.clone_from(new_contact),
+                }
+            }
+        };
+        wait_for(async {
+            let state = log::server_state(&config).await?;
+            names::change(&state, replace).await?;
+            anyhow::Ok(())
+        })?;
+        say.json(&json!({ "names": people.len() }))
+    }
+}
+
+fn serve(config_file: &ServerConfigFile) -> Result<()> {
+    let config = config_file.read()?;
+    config.log.init();
+    // Unlike other commands, a server uses all processors.
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build();
+    let runtime = runtime.map_err(|error| anyhow!("can't start the runtime: {error}"))?;
+    Ok(runtime.block_on(crate::until_told(config))?)
+}

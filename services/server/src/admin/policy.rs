@@ -1,0 +1,80 @@
+//! `strongroom-server policy`: the policy commands that need the log.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use strongroom_cli::{
+    Say,
+    policy::{print_findings, read_policy},
+    policy_file,
+};
+
+use super::{ServerConfigFile, log, rehearsal::rehearse};
+
+#[derive(Subcommand)]
+pub(crate) enum PolicyCommand {
+    /// Write the policy in force as a file that you can change and propose.
+    Show(ServerConfigFile),
+    /// Find rules that never apply, contradictions and gaps in a policy, given the groups and observers in the log.
+    Lint(PolicyAndLog),
+    /// Compare how a policy and the one in force at the time decide about all past transfer requests.
+    DryRun(PolicyAndLog),
+}
+
+impl PolicyCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Show(config) => show(config, say),
+            Self::Lint(files) => files.lint(say),
+            Self::DryRun(files) => files.dry_run(say),
+        }
+    }
+}
+
+fn show(config: &ServerConfigFile, say: &mut Say<'_>) -> Result<()> {
+    let state = log::state(&config.read()?)?;
+    let policy = &state.charter.in_force()?.policy;
+    say.text(&format!("# Version {} of the policy.\n", policy.version))?;
+    say.text(&policy_file::write(policy)?)
+}
+
+#[derive(Args)]
+pub(crate) struct PolicyAndLog {
+    /// The policy file.
+    policy: PathBuf,
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+impl PolicyAndLog {
+    fn lint(&self, say: &mut Say<'_>) -> Result<()> {
+        let policy = read_policy(&self.policy, 1)?;
+        let state = log::state(&self.config.read()?)?;
+        let charter = state.charter.in_force()?;
+        print_findings(&policy, &charter.groups(), Some(charter.observers().count()), say)
+    }
+
+    fn dry_run(&self, say: &mut Say<'_>) -> Result<()> {
+        let policy = read_policy(&self.policy, 1)?;
+        let mut requests = 0_u64;
+        let mut differing = 0_u64;
+        let audited = log::walk(&self.config.read()?, |before, recorded, _| {
+            let Some(rehearsed) = rehearse(&policy, before, recorded) else { return Ok(()) };
+            requests += 1;
+            if rehearsed.differences.is_empty() {
+                return Ok(());
+            }
+            differing += 1;
+            say.text(&format!(
+                "{}\n    {}\n",
+                rehearsed.request,
+                rehearsed.differences.join("\n    ")
+            ))
+        })?;
+        say.text(&format!(
+            "{differing} of {requests} requests up to entry {} would have gone another way\n",
+            audited.head().position
+        ))
+    }
+}

@@ -1,0 +1,344 @@
+//! `strongroom-server reserves`: proofs that wallets hold what clients are owed. The log calls each an *epoch*. Once it is
+//! open, the server counts both sides, the wallets' keys sign, and a person *seals* it, which puts the totals into the
+//! log. Then `export` writes files that clients and auditors check without this program.
+//!
+//! An institution can keep its totals secret. It then publishes commitments to all amounts instead. Here `hidden` is
+//! the hash of these commitments.
+
+use std::{
+    fmt::Display,
+    fs::{self, OpenOptions},
+    io::{self, Write as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Result, anyhow};
+use clap::{Args, Subcommand};
+use indicatif::ProgressBar;
+use serde_json::json;
+use strongroom_api::config::Config;
+use strongroom_chains::wallet_lines;
+use strongroom_cli::{ExtraUserConfigFile, Say, cant_write, wait_for};
+use strongroom_domain::{
+    Bytes, Event, LogId, Recorded, State,
+    reserves::{Claims, EpochClaims, ReservesEvent, Sealed},
+};
+use strongroom_eventlog::{
+    Digest,
+    reserves::{AssetRoot, ClientHeader, EpochFacts, SumTree, TreeError},
+};
+use strongroom_secrets::{Existing, make_private_folder, read_secret, write_durably};
+use strongroom_zk_reserves::Amounts;
+use uuid::Uuid;
+
+use crate::{
+    admin::{
+        ServerConfigFile,
+        config_file::{OutputFile, check_output_folder},
+        log::walk,
+    },
+    data_directory::{DataDirectory, OpenLogKeys},
+};
+
+/// The part of an exported proof that everybody may see.
+const PUBLIC: &str = "public";
+/// What comes with every proof, to check it.
+const CHECKERS: [(&str, &str); 3] = [
+    ("check.py", include_str!("../../../../docs/audit/check_reserves.py")),
+    ("check_receipt.py", include_str!("../../../../docs/audit/check_receipt.py")),
+    ("check.html", include_str!("../../../../docs/audit/check_reserves.html")),
+];
+
+#[derive(Subcommand)]
+pub(crate) enum ReservesCommand {
+    /// Commit to all amounts of the open proof, so that it can be sealed without publishing totals. Run this once the
+    /// wallets' keys have signed. Prints what `seal` needs.
+    Hide(ServerConfigFile),
+    /// Write the files of a sealed proof: the totals, the wallets, and a file for each client.
+    Export(ReservesExport),
+}
+
+#[derive(Args)]
+pub(crate) struct ReservesExport {
+    /// The folder to write. It must be empty, or not exist yet. Publish only `public` in it.
+    folder: PathBuf,
+    /// The proof's number. Default: the last one that is sealed.
+    #[arg(long)]
+    epoch: Option<u32>,
+    /// Also write the proof's secret to this file, for an auditor. Whoever has it and the files can tell which client
+    /// is owed what.
+    #[arg(long, value_name = "FILE")]
+    secret: Option<PathBuf>,
+    #[command(flatten)]
+    config: ServerConfigFile,
+    #[command(flatten)]
+    user_config: ExtraUserConfigFile,
+}
+
+/// A sealed epoch, as the log has it.
+struct SealedEpoch {
+    log: LogId,
+    /// The log's Ed25519 key at that time, from which the epoch's secret follows.
+    log_key: Bytes,
+    /// Of the entry that sealed it.
+    position: u64,
+    /// The hash of the commitments that are published instead of totals.
+    hidden: Option<Digest>,
+    facts: EpochFacts,
+    claims: Claims,
+    assets: Vec<AssetRoot>,
+    sealed: Sealed,
+    manifest: Vec<u8>,
+    wallets: Vec<u8>,
+}
+
+impl ReservesCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Hide(config) => hide(&config.read()?, say),
+            Self::Export(export) => export.run(say),
+        }
+    }
+}
+
+/// Opens the server's keys, from which the secrets of proofs follow.
+fn log_keys(config: &Config) -> Result<OpenLogKeys> {
+    let directory = DataDirectory::open(&config.data)?;
+    let (_, keys) = directory.keys(&read_secret(&config.passphrase_file)?)?;
+    Ok(keys)
+}
+
+fn hide(config: &Config, say: &mut Say<'_>) -> Result<()> {
+    let keys = log_keys(config)?;
+    let mut owed = EpochClaims::default();
+    let audited = walk(config, |before, recorded, _| {
+        owed.note(before, recorded);
+        Ok(())
+    })?;
+    let charter = audited.state().charter.in_force()?;
+    let reserves = &audited.state().reserves;
+    let open = reserves.open().filter(|open| !open.trees.is_empty());
+    let (Some(open), Some((facts, claims))) = (open, owed.found()) else {
+        let reason = "no proof is open whose liabilities are committed: see \
+                          `strongroom reserves status`";
+        return Err(not_written(reason));
+    };
+    let secret = keys.epoch_secret(charter.log, &charter.log_key, open.number);
+    let secret = secret.map_err(not_written)?;
+    let totals = open.totals().ok_or_else(|| not_written(TreeError::Overflow))?;
+    let amounts = Amounts::new((facts, claims), &open.assets(), &totals, &secret);
+    let amounts = amounts.map_err(not_written)?;
+    say.json(&json!({
+        "epoch": open.number, "without": open.unproven(),
+        "hidden": amounts.commitments.digest(),
+    }))
+}
+
+impl ReservesExport {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let server_client = self.user_config.read()?.connect()?;
+        let secret_file = self.secret.as_deref().map(OutputFile::create).transpose()?;
+        let config = self.config.read()?;
+        check_output_folder(&self.folder)?;
+        let keys = log_keys(&config)?;
+        let epoch = self.find(&config)?;
+        let secret = keys.epoch_secret(epoch.log, &epoch.log_key, epoch.facts.number);
+        let secret = secret.map_err(not_written)?;
+        // Fails early if the server is away. If totals are hidden, the entry's first event has their commitments, and nobody
+        // may see the second, which is the seal. Otherwise the seal is the first event.
+        let receipt =
+            wait_for(server_client.get_text(&format!("/receipts/{}?event=1", epoch.position)))?;
+        let clients = write_folder(&self.folder, &epoch, &secret)?;
+        if let Some(secret_file) = secret_file {
+            secret_file.write(format!("{}\n", Digest(secret)).as_bytes())?;
+        }
+        let public = self.folder.join(PUBLIC);
+        // Written last, because a folder without the receipt isn't complete.
+        write_file(&public.join("epoch.receipt"), receipt.as_bytes())?;
+        say.json(&json!({
+            "epoch": epoch.facts.number, "root": epoch.sealed.root, "clients": clients,
+            "folder": self.folder, "publish": public, "totals": epoch.sealed.totals,
+        }))
+    }
+
+    fn find(&self, config: &Config) -> Result<SealedEpoch> {
+        let mut owed = EpochClaims::default();
+        let mut sealed_epoch = None;
+        walk(config, |before, recorded, _| {
+            owed.note(before, recorded);
+            // The seal is always the last event.
+            if let Some((_, Event::Reserves(ReservesEvent::Sealed(sealed)))) =
+                recorded.events.last()
+                && self.epoch.is_none_or(|epoch| epoch == sealed.epoch)
+            {
+                sealed_epoch = SealedEpoch::of(before, recorded, &owed, sealed);
+            }
+            Ok(())
+        })?;
+        sealed_epoch.ok_or_else(|| {
+            let which =
+                self.epoch.map_or_else(String::new, |epoch| format!(" with number {epoch}"));
+            not_written(format!(
+                "the log has no sealed proof{which}: `strongroom reserves status` lists all"
+            ))
+        })
+    }
+}
+
+impl SealedEpoch {
+    fn of(
+        before: &State,
+        recorded: &Recorded,
+        owed: &EpochClaims,
+        sealed: &Sealed,
+    ) -> Option<Self> {
+        let open = before.reserves.open()?;
+        let (facts, claims) = owed.found()?;
+        let hidden = recorded.events.first().and_then(|(_, event)| {
+            let Event::Reserves(ReservesEvent::Hidden(hidden)) = event else { return None };
+            Some(hidden.commitments)
+        });
+        Some(Self {
+            log: before.charter.in_force().ok()?.log,
+            log_key: before.charter.in_force().ok()?.log_key.clone(),
+            position: recorded.head.position.get(),
+            hidden,
+            facts: facts.clone(),
+            claims: claims.clone(),
+            assets: open.assets(),
+            sealed: sealed.clone(),
+            manifest: open.manifest(),
+            wallets: wallet_lines(before),
+        })
+    }
+
+    /// The first line of a client's file.
+    fn header(&self, client: Uuid) -> ClientHeader {
+        let (published, assets) = match self.hidden {
+            Some(commitments) => (commitments, Vec::new()),
+            None => (self.sealed.reserves, self.assets.clone()),
+        };
+        ClientHeader::new(client, self.facts.clone(), published, assets)
+    }
+}
+
+/// Writes everything but the receipt. Returns how many clients have a file.
+///
+/// With hidden totals, the range proofs take longest. So they come first, and an interrupted run can continue them.
+/// Clients' files can't be continued, because each asset adds a line to them. After a crash there, delete `clients`.
+fn write_folder(folder: &Path, epoch: &SealedEpoch, secret: &[u8; 32]) -> Result<usize> {
+    let [public, auditors, clients] = [PUBLIC, "auditors", "clients"].map(|name| folder.join(name));
+    if clients.exists() {
+        let reason = format!(
+            "{} exists: choose another folder, or delete it if this proof was not written to its end",
+            clients.display()
+        );
+        return Err(not_written(reason));
+    }
+    for private in [folder, public.as_path(), auditors.as_path()] {
+        make_private_folder(private).map_err(not_written)?;
+    }
+    let totals = match epoch.hidden {
+        Some(commitments) => {
+            write_commitments(&public, epoch, secret, commitments)?;
+            &auditors
+        }
+        None => &public,
+    };
+    // The clients' files are in 256 folders, by the last byte of the client's id.
+    for last_byte in 0..=u8::MAX {
+        let part = clients.join(format!("{last_byte:02x}"));
+        fs::create_dir_all(&part).map_err(|source| cant_write(&part, source))?;
+    }
+    let mut count = 0;
+    epoch.claims.build(&epoch.facts, secret, |asset, tree| {
+        let root = tree.root();
+        if !epoch.assets.contains(&root) {
+            let reason = format!(
+                "the log has another root for {asset}: the data directory is another log's"
+            );
+            return Err(not_written(reason));
+        }
+        count += write_claims(&clients, epoch, tree)?;
+        Ok(())
+    })?;
+    write_file(&totals.join("reserves.jsonl"), &epoch.manifest)?;
+    write_file(&totals.join("epoch.json"), &ReservesEvent::from(epoch.sealed.clone()).encode()?)?;
+    // It shows addresses, so it isn't in the public folder.
+    write_file(&auditors.join("wallets.jsonl"), &epoch.wallets)?;
+    // They can't check hidden totals, so they are left out then.
+    for (name, text) in CHECKERS.iter().filter(|_| epoch.hidden.is_none()) {
+        write_file(&public.join(name), text.as_bytes())?;
+    }
+    Ok(count)
+}
+
+/// Writes the commitments, and the range proofs that the folder lacks. These take long, so a run that was interrupted
+/// can go on.
+fn write_commitments(
+    folder: &Path,
+    epoch: &SealedEpoch,
+    secret: &[u8; 32],
+    commitments: Digest,
+) -> Result<()> {
+    let facts_and_claims = (&epoch.facts, &epoch.claims);
+    let amounts = Amounts::new(facts_and_claims, &epoch.assets, &epoch.sealed.totals, secret);
+    let amounts = amounts.map_err(not_written)?;
+    if amounts.commitments.digest() != commitments {
+        let reason = "it was sealed with the hash of other commitments, so only a new proof can be \
+                      published: seal that with what `hide` prints";
+        return Err(not_written(reason));
+    }
+    write_file(&folder.join("commitments.json"), &amounts.commitments.encode())?;
+    let path = folder.join("ranges.txt");
+    // If it can't be read, it is written anew.
+    let written = fs::read_to_string(&path).unwrap_or_default();
+    let done = amounts.commitments.count_valid(written.lines());
+    let valid: String = written.lines().take(done).flat_map(|line| [line, "\n"]).collect();
+    write_durably(&path, valid.as_bytes(), Existing::Replace)?;
+    let wrong = |source| cant_write(&path, source);
+    let mut ranges = OpenOptions::new().append(true).open(&path).map_err(wrong)?;
+    let count = |proofs: usize| u64::try_from(proofs).unwrap_or(u64::MAX);
+    let bar = ProgressBar::new(count(amounts.commitments.ranges_needed()));
+    bar.set_position(count(done));
+    for range in amounts.ranges(done) {
+        writeln!(ranges, "{}", range.map_err(not_written)?).map_err(wrong)?;
+        bar.inc(1);
+    }
+    bar.finish_and_clear();
+    Ok(())
+}
+
+/// Adds a line to the file of each client of an asset. Returns how many files are new.
+fn write_claims(clients: &Path, epoch: &SealedEpoch, tree: &SumTree<'_>) -> Result<usize> {
+    let mut new = 0;
+    for (client, mut claim) in tree.proofs() {
+        let last_byte = client.as_bytes().last().copied().unwrap_or_default();
+        let path = clients.join(format!("{last_byte:02x}/{client}.jsonl"));
+        let opened = OpenOptions::new().create(true).append(true).open(&path);
+        let wrong = |source| cant_write(&path, source);
+        let mut file = opened.map_err(wrong)?;
+        let mut lines = Vec::new();
+        if file.metadata().map_err(wrong)?.len() == 0 {
+            serde_json::to_writer(&mut lines, &epoch.header(client))?;
+            lines.push(b'\n');
+            new += 1;
+        }
+        if epoch.hidden.is_some() {
+            // Paths contain sums, from which clients could learn what others are owed.
+            claim.chunks.clear();
+        }
+        serde_json::to_writer(&mut lines, &claim)?;
+        lines.push(b'\n');
+        file.write_all(&lines).map_err(wrong)?;
+    }
+    Ok(new)
+}
+
+fn write_file(path: &Path, bytes: &[u8]) -> Result<()> {
+    fs::write(path, bytes).map_err(|source: io::Error| cant_write(path, source))
+}
+
+fn not_written(reason: impl Display) -> anyhow::Error {
+    anyhow!("the proof of reserves wasn't written: {reason}")
+}

@@ -1,0 +1,119 @@
+//! `strongroom-server ledger resumption`: a quorum lets a log continue from an earlier entry, because all copies
+//! of the later ones are lost.
+//!
+//! Signers refuse a log that lacks entries that they have read. The certificate that approvers sign (`strongroom ledger
+//! resumption sign`) lets them accept
+//! it.
+
+use std::path::PathBuf;
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use serde_json::json;
+use strongroom_cli::{Say, read_json, wait_for};
+use strongroom_commands::{Bus, Request};
+use strongroom_domain::{
+    Actor, Command, Head,
+    charter::{LogResumed, Resumption},
+};
+use strongroom_service::clock;
+
+use crate::admin::{ServerConfigFile, config_file::OutputFile, log::open_configured};
+
+#[derive(Subcommand)]
+pub(crate) enum ResumptionCommand {
+    /// Create a draft: the log continues from its present last entry. Stop the server first.
+    Draft(Draft),
+    /// Create the certificate from a draft and its signatures, and record it in the log. Stop the server first.
+    Apply(Apply),
+}
+
+#[derive(Args)]
+pub(crate) struct Draft {
+    #[command(flatten)]
+    config: ServerConfigFile,
+    /// The last lost entry that is known, as signers report it.
+    #[arg(long, value_name = "POSITION:LEAF")]
+    abandoned: Head,
+    /// The resumption's number. It must be greater than that of all earlier ones. Default: the next one
+    /// that the log knows. Set it if an earlier resumption is lost, too.
+    #[arg(long)]
+    number: Option<u32>,
+    /// Where to write the draft.
+    #[arg(long)]
+    out: PathBuf,
+}
+
+#[derive(Args)]
+pub(crate) struct Apply {
+    #[command(flatten)]
+    config: ServerConfigFile,
+    /// The draft.
+    #[arg(long)]
+    draft: PathBuf,
+    /// The signature files. The governance quorum says how many are needed.
+    #[arg(long = "signature", required = true, num_args = 1..)]
+    signatures: Vec<PathBuf>,
+    /// Where to write the certificate, which each signer needs for `strongroom-signer resume`.
+    #[arg(long)]
+    out: PathBuf,
+}
+
+impl ResumptionCommand {
+    pub(super) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Draft(draft) => draft.run(say),
+            Self::Apply(apply) => apply.run(say),
+        }
+    }
+}
+
+impl Draft {
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let out = OutputFile::create(&self.out)?;
+        let config = self.config.read()?;
+        let resumption = wait_for(async {
+            let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
+            let drafted = bus.read(|state| {
+                let charter = state.charter.in_force()?;
+                anyhow::Ok(Resumption {
+                    log: charter.log,
+                    number: self.number.unwrap_or(charter.resumptions.saturating_add(1)),
+                    abandoned: self.abandoned,
+                    from: state.head,
+                })
+            })?;
+            Ok(drafted)
+        })?;
+        out.write(&serde_json::to_vec_pretty(&resumption)?)?;
+        say.json(&resumption)
+    }
+}
+
+impl Apply {
+    /// The certificate is written before it is recorded. After a crash in between, move the file away and
+    /// repeat the command.
+    fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let resumption: Resumption = read_json(&self.draft)?;
+        let signatures = self.signatures.iter().map(|path| read_json(path));
+        let signatures = signatures.collect::<Result<_>>()?;
+        let certificate = LogResumed { resumption, signatures };
+        let out = OutputFile::create(&self.out)?;
+        let config = self.config.read()?;
+        let position = wait_for(async {
+            let bus = Bus::open(open_configured(&config).await?, clock::now).await?;
+            bus.read(|state| {
+                let charter = state.charter.in_force()?;
+                certificate.check(charter, state.head)
+            })?;
+            out.write(&serde_json::to_vec_pretty(&certificate)?)?;
+            let command = Command::ResumeLog(certificate.clone());
+            Ok(bus.execute(Request::new(command, Actor::Founders)).await?.position)
+        })?;
+        say.json(&json!({
+            "certificate": self.out,
+            "position": position,
+            "next": "stop each signer and run `strongroom-signer resume` with this certificate",
+        }))
+    }
+}

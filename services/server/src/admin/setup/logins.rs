@@ -1,0 +1,130 @@
+//! Writes what the administrators of the database and of nodes need to let the server in. They get hashes of its
+//! passwords, so no password has to leave the server.
+
+use std::fmt::Write as _;
+
+use anyhow::{Context as _, Result};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use hmac::{Hmac, Mac as _};
+use sha2::Sha256;
+use strongroom_api::config::Config;
+use strongroom_domain::{Digest, Network, SignatureKind};
+use strongroom_secrets::read_new_passphrase;
+use strongroom_store::LogLocation;
+
+const SCHEMA: &str = include_str!("../../../../../eventlog/store/src/postgres/schema.sql");
+
+/// PostgreSQL's default.
+const SCRAM_ITERATIONS: u32 = 4096;
+
+/// The script for psql that creates the log's database and the server's login. `None` without PostgreSQL.
+pub(super) fn database_sql(config: &Config) -> Result<Option<String>> {
+    let store = &config.log_store;
+    let (Some(LogLocation::Postgres(url)), Some(file)) = (&store.location, &store.password_file)
+    else {
+        return Ok(None);
+    };
+    let (user, database) = user_and_database(url)?;
+    let salt: [u8; 16] = rand::random();
+    let verifier = scram_verifier(read_new_passphrase(file)?.expose(), &salt)?;
+    Ok(Some(format!(
+        "-- Run this with psql, as a superuser of PostgreSQL.\n\
+         \\set ON_ERROR_STOP on\n\
+         CREATE DATABASE \"{database}\" TEMPLATE template0 ENCODING 'UTF8';\n\
+         \\connect {database}\n\
+         BEGIN;\n{SCHEMA}\n\
+         CREATE ROLE \"{user}\" LOGIN PASSWORD '{verifier}' IN ROLE strongroom_sequencer, strongroom_reader;\n\
+         REVOKE CONNECT ON DATABASE \"{database}\" FROM PUBLIC;\n\
+         GRANT CONNECT ON DATABASE \"{database}\" TO \"{user}\";\n\
+         COMMIT;\n"
+    )))
+}
+
+/// Accepts only names that need no escaping in SQL.
+pub(super) fn user_and_database(url: &str) -> Result<(&str, &str)> {
+    let is_name = |name: &str| {
+        !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'_')
+    };
+    let names = || {
+        let (user, rest) = url.split_once("://")?.1.split_once('@')?;
+        let database = rest.split_once('/')?.1.split('?').next()?;
+        (is_name(user) && is_name(database)).then_some((user, database))
+    };
+    names().context("expected postgres://USER@HOST/DATABASE, with names of letters, digits and _")
+}
+
+/// The form in which PostgreSQL stores a password (RFC 5802 §3, RFC 5803).
+fn scram_verifier(password: &[u8], salt: &[u8]) -> Result<String> {
+    let mut block = hmac_sha256(password, &[salt, 1_u32.to_be_bytes().as_slice()].concat())?;
+    let mut salted = block;
+    for _ in 1..SCRAM_ITERATIONS {
+        block = hmac_sha256(password, &block)?;
+        for (sum, byte) in salted.iter_mut().zip(block) {
+            *sum ^= byte;
+        }
+    }
+    let stored_key = Digest::of(&hmac_sha256(&salted, b"Client Key")?);
+    Ok(format!(
+        "SCRAM-SHA-256${SCRAM_ITERATIONS}:{}${}:{}",
+        STANDARD.encode(salt),
+        STANDARD.encode(stored_key.as_bytes()),
+        STANDARD.encode(hmac_sha256(&salted, b"Server Key")?)
+    ))
+}
+
+/// Returns `true` for the networks whose nodes descend from Bitcoin Core, and so demand a login.
+pub(super) fn has_rpcauth(network: Network) -> bool {
+    network.funds().has_utxos() && network.signs() != SignatureKind::Ed25519
+}
+
+/// Says for each node with a login how it learns the password.
+pub(super) fn node_notes(config: &Config) -> Result<String> {
+    let mut notes = String::new();
+    for node in &config.nodes {
+        let (Some(user), Some(file)) = (&node.user, &node.password_file) else { continue };
+        let _ = writeln!(
+            notes,
+            "Put the password of the {} node into {}.",
+            node.network,
+            file.display()
+        );
+        if has_rpcauth(node.network) {
+            // As `share/rpcauth/rpcauth.py` of Bitcoin Core does it.
+            let salt = format!("{:032x}", rand::random::<u128>());
+            let hash = Digest(hmac_sha256(salt.as_bytes(), read_new_passphrase(file)?.expose())?);
+            let _ = writeln!(
+                notes,
+                "Or keep the one that is there, and add this to the node's configuration:\n  \
+                 rpcauth={user}:{salt}${hash}"
+            );
+        }
+    }
+    Ok(notes)
+}
+
+fn hmac_sha256(key: &[u8], message: &[u8]) -> Result<[u8; 32]> {
+    let mac = Hmac::<Sha256>::new_from_slice(key).ok().context("HMAC refused its key")?;
+    Ok(mac.chain_update(message).finalize().into_bytes().into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Password and salt are from RFC 7677 §3. Python's hashlib computed the keys.
+    #[test]
+    fn a_password_is_hashed_as_postgresql_does_it() {
+        let salt = STANDARD.decode("W22ZaJ0SNY7soEsUEjb6gQ==").unwrap();
+        assert_eq!(
+            scram_verifier(b"pencil", &salt).unwrap(),
+            "SCRAM-SHA-256$4096:W22ZaJ0SNY7soEsUEjb6gQ==$WG5d8oPm3OtcPnkdi4Uo7BkeZkBFzpcXkuLmtbsT4qY=:wfPLwcE6nTWhTAmQ7tl2KeoiWGPlZqQxSrmfPwDl2dU="
+        );
+    }
+
+    #[test]
+    fn a_name_cannot_bring_its_own_sql() {
+        let url = "postgres://strongroom@db1,db2/ledger?sslrootcert=/etc/ca.pem";
+        assert_eq!(user_and_database(url).unwrap(), ("strongroom", "ledger"));
+        assert!(user_and_database("postgres://strongroom@db1/ledger\";DROP").is_err());
+    }
+}

@@ -1,0 +1,187 @@
+//! `strongroom-server setup`: writes a new server's settings, charter and policy for people to read and change, and creates its
+//! keys. It keeps every file that exists, so it can be run again after an interruption.
+
+mod logins;
+mod templates;
+
+use std::{
+    fs, io,
+    net::SocketAddr,
+    os::unix::fs::{MetadataExt as _, chown},
+    path::{self, Path, PathBuf},
+};
+
+use anyhow::{Result, anyhow, bail};
+use clap::Args;
+use reqwest::Url;
+use strongroom_api::config::Config;
+use strongroom_cli::{
+    Say, cant_read, cant_write,
+    card::{write_public, write_random_secret},
+    read_json,
+};
+use strongroom_domain::Network;
+use strongroom_secrets::{Existing, make_private_folder, read_new_passphrase};
+use strongroom_store::LogLocation;
+
+use crate::{
+    admin::{ServerConfigFile, charter_spec::Card, log},
+    data_directory::DataDirectory,
+};
+
+#[derive(Args)]
+pub(crate) struct ServerSetup {
+    /// The folder with the cards of all signers and approvers.
+    cards: PathBuf,
+    /// A network and its node, as NETWORK=http://HOST:PORT. Can be repeated. If the node has a login already, write
+    /// USER@HOST, and put the password into NETWORK.password beside the configuration.
+    #[arg(long = "node", value_name = "NETWORK=URL", required = true)]
+    nodes: Vec<String>,
+    /// The address of the web pages in a browser, such as https://custody.example. Passkeys work only there.
+    #[arg(long)]
+    origin: Option<String>,
+    /// The log's database, as postgres://USER@HOST/DATABASE. The SQL that creates it is written to standard output.
+    /// Default: a file in the data directory.
+    #[arg(long)]
+    database: Option<String>,
+    /// The address on which the server listens.
+    #[arg(long, default_value = "127.0.0.1:3008")]
+    listen: SocketAddr,
+    /// The address for Prometheus and `strongroom-server check`. It asks for no token.
+    #[arg(long, default_value = "127.0.0.1:3009")]
+    monitor: SocketAddr,
+    #[command(flatten)]
+    config: ServerConfigFile,
+}
+
+/// A value of `--node`.
+struct NodeArgument {
+    network: Network,
+    /// Without the user.
+    url: Url,
+    user: Option<String>,
+}
+
+impl NodeArgument {
+    /// Clap can't parse this, because it would print a wrong text, which may contain a password.
+    fn parse(text: &str) -> Result<Self> {
+        let wrong = |reason: &str| anyhow!("--node: {reason}");
+        let (network, url) = text.split_once('=').ok_or_else(|| wrong("expected NETWORK=URL"))?;
+        let network: Network = network.parse().map_err(|error| anyhow!("--node: {error}"))?;
+        if network.has_own_node() {
+            bail!("--node: {network} needs a gate and a wallet on a chain first: add it later");
+        }
+        let mut url = Url::parse(url).map_err(|error| wrong(&error.to_string()))?;
+        if url.password().is_some() {
+            bail!("--node: others can see arguments: put the password into {network}.password");
+        }
+        let user = match url.username() {
+            "" => logins::has_rpcauth(network).then(|| "strongroom".to_owned()),
+            user => Some(user.to_owned()),
+        };
+        url.set_username("").map_err(|()| wrong("expected http://HOST:PORT or https://HOST"))?;
+        Ok(Self { network, url, user })
+    }
+}
+
+impl ServerSetup {
+    /// `say` gets only the SQL, so that it can be sent to psql. Messages for people go to standard error.
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        let mut stderr = io::stderr();
+        let mut messages = Say::to(&mut stderr);
+        self.write_settings(&mut messages)?;
+        // The file may be an earlier one, so all else follows from it, not from the arguments.
+        let config = Config::read(&self.config.config)?;
+        create_secrets(&config)?;
+        if let Some(sql) = logins::database_sql(&config)? {
+            say.text(&sql)?;
+            messages.text("The database's administrator must run the printed SQL with psql.\n")?;
+        }
+        messages.text(&logins::node_notes(&config)?)?;
+        // Root becomes the owner of the data directory here, and can't write settings any more.
+        let data = self.config.read()?.data;
+        let passphrase = read_new_passphrase(&config.passphrase_file)?;
+        if DataDirectory::open(&data).is_err() {
+            DataDirectory::create(&data, &passphrase)?;
+        }
+        messages.text(&format!(
+            "The server's keys are in {}. Keep a copy of {} elsewhere.\n\
+             Deposits on public networks are credited only once an observer runs (docs/operate/observers.md).\n\
+             Read charter.toml and policy.toml, add a destination, and run `strongroom-server charter draft`.\n",
+            data.display(),
+            config.passphrase_file.display()
+        ))
+    }
+
+    fn write_settings(&self, messages: &mut Say<'_>) -> Result<()> {
+        // All arguments are checked first, because a file with a mistake would be kept.
+        let cards = read_cards(&self.cards)?;
+        let nodes = self.nodes.iter().map(|text| NodeArgument::parse(text));
+        let nodes = nodes.collect::<Result<Vec<_>>>()?;
+        if let Some(database) = &self.database {
+            let LogLocation::Postgres(url) = log::location(database)? else {
+                bail!("--database: expected postgres://USER@HOST/DATABASE");
+            };
+            logins::user_and_database(&url)?;
+        }
+        let networks: Vec<_> = nodes.iter().map(|node| node.network).collect();
+        let config = path::absolute(&self.config.config)?;
+        let files = [
+            (config.with_file_name("charter.toml"), templates::charter(&cards)?),
+            (config.with_file_name("policy.toml"), templates::policy(&networks)?),
+            (config.clone(), templates::settings(self, &cards, &nodes)),
+        ];
+        let folder = config.parent().unwrap_or(Path::new("."));
+        fs::create_dir_all(folder).map_err(|error| cant_write(folder, error))?;
+        for (path, text) in files {
+            if path.exists() {
+                messages.text(&format!("Kept {}: delete it for a new one.\n", path.display()))?;
+            } else {
+                write_public(&path, text.as_bytes(), Existing::Keep)?;
+                messages.text(&format!("Wrote {}.\n", path.display()))?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Returns the folder's cards with their absolute paths, in the order of these.
+fn read_cards(folder: &Path) -> Result<Vec<(PathBuf, Card)>> {
+    let unreadable = |error: io::Error| cant_read(folder, error);
+    let mut cards = Vec::new();
+    for entry in fs::read_dir(fs::canonicalize(folder).map_err(unreadable)?).map_err(unreadable)? {
+        let path = entry.map_err(unreadable)?.path();
+        if path.extension().is_some_and(|extension| extension == "card") {
+            let card: Card = read_json(&path)?;
+            cards.push((path, card));
+        }
+    }
+    cards.sort_by(|first, second| first.0.cmp(&second.0));
+    let signers = cards.iter().filter(|(_, card)| matches!(card, Card::Signer { .. })).count();
+    if signers == 0 || signers == cards.len() {
+        return Err(cant_read(
+            folder,
+            "expected the cards (NAME.card) of signers and of approvers",
+        ));
+    }
+    Ok(cards)
+}
+
+/// Creates the passphrase and the passwords that are missing, and gives all of them to the server's user.
+fn create_secrets(config: &Config) -> Result<()> {
+    make_private_folder(&config.data)?;
+    let owner = fs::metadata(&config.data).map_err(|error| cant_read(&config.data, error))?.uid();
+    let node_passwords = config.nodes.iter().filter_map(|node| node.password_file.as_ref());
+    let passwords = node_passwords.chain(&config.log_store.password_file);
+    // A random passphrase wouldn't open keys that exist, and would hide that the right one is missing.
+    if !config.passphrase_file.exists() && DataDirectory::open(&config.data).is_ok() {
+        bail!("{} has keys: restore {}", config.data.display(), config.passphrase_file.display());
+    }
+    for path in passwords.chain([&config.passphrase_file]) {
+        if !path.exists() {
+            write_random_secret(path)?;
+        }
+        chown(path, Some(owner), None).map_err(|error| cant_write(path, error))?;
+    }
+    Ok(())
+}

@@ -1,0 +1,258 @@
+//! The texts of the files that `strongroom-server setup` writes. Charter and policy are the examples of the documentation,
+//! with this institution's cards and networks.
+
+use std::{
+    fmt::{Display, Write as _},
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result};
+use strongroom_cli::{card::ApproverCard, policy_file};
+use strongroom_domain::Network;
+
+use super::{NodeArgument, ServerSetup};
+use crate::admin::charter_spec::Card;
+
+const CHARTER: &str = include_str!("../../../../../docs/operate/charter.example.toml");
+const POLICY: &str = include_str!("../../../../../docs/operate/policy.example.toml");
+
+/// Where the package has the controls.
+const CONTROLS: &str = "/usr/share/strongroom/controls";
+
+/// A new policy waits for as many blocks as come in this time, after which Ethereum and its rollups are final.
+const CONFIRMATION_TIME_S: u64 = 900;
+const MIN_CONFIRMATIONS: u64 = 6;
+
+/// For each coin: about as many as one bitcoin is worth, and a fee cap that its network's usual payments fit in.
+/// Other coins get the example's amounts.
+const COINS: [(&str, u32, &str); 9] = [
+    ("ADA", 100_000, "3"),
+    ("BCH", 200, "0.001"),
+    ("BNB", 100, "0.005"),
+    ("ETH", 25, "0.01"),
+    ("LTC", 1_000, "0.001"),
+    ("POL", 200_000, "1"),
+    ("SOL", 500, "0.01"),
+    ("STRK", 200_000, "5"),
+    ("TRX", 200_000, "10"),
+];
+
+/// A string of TOML. Others write the cards, so their texts must not end the string.
+fn quoted(text: impl Display) -> String {
+    toml::Value::String(text.to_string()).to_string()
+}
+
+/// Splits an example before the line that begins with this text.
+fn split_before<'a>(example: &'a str, line: &str) -> Result<(&'a str, &'a str)> {
+    let index = example.find(&format!("\n{line}"));
+    Ok(example.split_at(index.with_context(|| format!("the example lacks `{line}`"))?))
+}
+
+pub(super) fn charter(cards: &[(PathBuf, Card)]) -> Result<String> {
+    let (head, rest) = split_before(CHARTER, "signers = ")?;
+    let (_, rest) = split_before(rest, "\n# Who must agree.")?;
+    let (rules, _) = split_before(rest, "# The approvers.")?;
+    let mut signers = String::new();
+    let mut people = String::new();
+    for (path, card) in cards {
+        let path = quoted(path.display());
+        let _ = match card {
+            Card::Signer { .. } => writeln!(signers, "  {path},"),
+            Card::Approver { approver } => writeln!(
+                people,
+                "\n[[people]]\nname = {}\ncard = {path}\n\
+                 roles = [\"approver\", \"initiator\", \"officer\"]\ngroups = [\"approvers\"]",
+                quoted(&approver.name)
+            ),
+        };
+    }
+    Ok(format!("{head}\nsigners = [\n{signers}]{rules}{people}"))
+}
+
+pub(super) fn policy(networks: &[Network]) -> Result<String> {
+    let example = policy_file::read(POLICY, 1)?.confirmations.into_keys().next();
+    let example = example.context("the example has no network")?;
+    let (head, rest) = split_before(POLICY, &format!("{example} = "))?;
+    let (_, rest) = split_before(rest, "\n[[rule]]")?;
+    let (general_rules, rest) = split_before(rest, "# Without an observer")?;
+    let (observer_rule, rest) = split_before(rest, "# The rules for ")?;
+    let (network_rules, allowlist) = split_before(rest, "# The allowlist.")?;
+    let mut text = head.to_owned();
+    for network in networks {
+        let _ = write!(text, "\n{network} = {}", confirmations(*network));
+    }
+    text.push_str(general_rules);
+    // Development chains have no usual speed, and no funds to protect.
+    let public_networks = networks.iter().filter(|network| network.seconds_for(1).is_some());
+    let public_networks: Vec<_> = public_networks.map(quoted).collect();
+    if !public_networks.is_empty() {
+        text.push_str(&observer_rule.replace(&quoted(example), &public_networks.join(", ")));
+    }
+    let example_asset = example.native_asset().to_string();
+    for network in networks {
+        let rules = with_amounts_of(*network, network_rules);
+        let parts = rules.split(&example_asset);
+        let parts: Vec<_> =
+            parts.map(|part| part.replace(example.name(), network.name())).collect();
+        text.push_str(&parts.join(&network.native_asset().to_string()));
+    }
+    // The example's address is a stranger's, so it becomes a comment.
+    for line in allowlist.lines() {
+        let mark = if line.is_empty() || line.starts_with('#') { "" } else { "# " };
+        let _ = writeln!(text, "{mark}{line}");
+    }
+    Ok(text)
+}
+
+/// Replaces the example's amounts, which are meant for bitcoin.
+fn with_amounts_of(network: Network, rules: &str) -> String {
+    let Some((_, scale, fee_cap)) = COINS.into_iter().find(|coin| coin.0 == network.symbol())
+    else {
+        return rules.to_owned();
+    };
+    rules
+        .replace("up-to = \"20\"", &format!("up-to = \"{}\"", scale.saturating_mul(20)))
+        .replace("up-to = \"1\"", &format!("up-to = \"{scale}\""))
+        .replace("max = \"25 ", &format!("max = \"{} ", scale.saturating_mul(25)))
+        .replace("max = \"0.001 ", &format!("max = \"{fee_cap} "))
+}
+
+fn confirmations(network: Network) -> u64 {
+    // Some networks make several blocks in a second, so the time of a thousand is used.
+    let seconds = network.seconds_for(1_000);
+    let blocks = seconds.and_then(|seconds| (CONFIRMATION_TIME_S * 1_000).checked_div(seconds));
+    blocks.unwrap_or_default().max(MIN_CONFIRMATIONS)
+}
+
+/// `strongroom.toml`.
+pub(super) fn settings(
+    setup: &ServerSetup,
+    cards: &[(PathBuf, Card)],
+    nodes: &[NodeArgument],
+) -> String {
+    let is_installed = setup.config.config == Path::new("/etc/strongroom/strongroom.toml");
+    let data = if is_installed { "/var/lib/strongroom" } else { "data" };
+    let mut text = format!(
+        "# The server's settings (docs/operate/configuration.md). Paths begin at this file's folder.\n\
+         listen = \"{}\"    # put a proxy with TLS in front\n\
+         monitor = \"{}\"    # /metrics without a token, so let only Prometheus reach it\n\
+         data = \"{data}\"\npassphrase_file = \"passphrase\"\n",
+        setup.listen, setup.monitor
+    );
+    if let Some(origin) = &setup.origin {
+        let _ = writeln!(
+            text,
+            "\n[sign_in]\norigin = {}    # passkeys work only here, so don't change it\n\
+             trusted_proxies = [\"127.0.0.1/32\"]    # the addresses of your proxies",
+            quoted(origin)
+        );
+    }
+    if let Some(database) = &setup.database {
+        let location = quoted(database);
+        let _ = writeln!(
+            text,
+            "\n[log_store]    # over a network, add ?sslmode=verify-full&sslrootcert=FILE\n\
+             location = {location}\npassword_file = \"database.password\""
+        );
+    }
+    for (_, card) in cards {
+        let Card::Signer { signer, address } = card else { continue };
+        let id = signer.signer;
+        let _ = writeln!(text, "\n[[signers]]\nid = \"{id}\"\naddress = {}", quoted(address));
+    }
+    for NodeArgument { network, url, user } in nodes {
+        let _ = writeln!(
+            text,
+            "\n[[nodes]]\nnetwork = \"{network}\"\nurl = {}\n\
+             birth_height = 0    # deposits are searched from here on: set it to the node's height now",
+            quoted(url)
+        );
+        if let Some(user) = user {
+            let _ =
+                writeln!(text, "user = {}\npassword_file = \"{network}.password\"", quoted(user));
+        }
+    }
+    // The charter makes every approver an officer, who can resolve differences.
+    let first_approver = cards.iter().find_map(|(_, card)| match card {
+        Card::Approver { approver } => Some(approver),
+        Card::Signer { .. } => None,
+    });
+    if let Some(ApproverCard { id, .. }) = first_approver {
+        let _ = writeln!(
+            text,
+            "\n[reconciliation]    # compares the wallets with their chains every hour\n\
+             owner = \"{id}\"    # who must explain differences"
+        );
+    }
+    if Path::new(CONTROLS).exists() {
+        let _ = writeln!(text, "\n[controls]    # what /compliance shows\nfolder = \"{CONTROLS}\"");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use ed25519_dalek::SigningKey;
+    use serde_json::json;
+    use strongroom_domain::{
+        Bytes,
+        charter::{CharterInForce, ML_DSA_44_KEY_BYTES},
+        policy::{lint, lint_observers},
+    };
+    use uuid::Uuid;
+
+    use super::*;
+    use crate::admin::charter_spec::{CharterSpec, LogKeys};
+
+    fn key(seed: u8) -> Bytes {
+        Bytes(SigningKey::from_bytes(&[seed; 32]).verifying_key().to_bytes().to_vec())
+    }
+
+    #[test]
+    fn the_examples_can_be_drafted_and_have_no_findings() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::create_dir(folder.path().join("cards")).unwrap();
+        std::fs::write(folder.path().join("policy.toml"), POLICY).unwrap();
+        let names = ["zurich-1", "zurich-2", "geneva-1", "geneva-2", "anna", "ben", "chloe"];
+        for (seed, name) in (1_u8..).zip(names) {
+            let id = Uuid::from_bytes([seed; 16]);
+            let hash = hex::encode([seed; 32]);
+            let card = if name.contains('-') {
+                json!({ "address": "localhost:3010", "signer": {
+                    "signer": id, "name": name, "identity_key": key(seed), "sealing_key": hash,
+                    "witness_key": key(seed + 50),
+                }})
+            } else {
+                json!({ "approver": {
+                    "id": id, "name": name, "key": { "public_key": key(seed) }, "invitation_sha256": hash,
+                }})
+            };
+            std::fs::write(folder.path().join(format!("cards/{name}.card")), card.to_string())
+                .unwrap();
+        }
+        let log_keys = LogKeys { ed25519: key(99), ml_dsa_44: Bytes(vec![5; ML_DSA_44_KEY_BYTES]) };
+        let drafted = CharterSpec::parse(CHARTER).unwrap().draft(folder.path(), log_keys).unwrap();
+        let charter = CharterInForce::from(&drafted.charter);
+        assert_eq!(lint(&charter.policy, &charter.groups()), []);
+    }
+
+    #[test]
+    fn a_new_policy_has_each_network_and_no_destination() {
+        let mut networks = Network::ALL.to_vec();
+        networks.retain(|network| !network.has_own_node());
+        let policy = policy_file::read(&policy(&networks).unwrap(), 1).unwrap();
+        assert_eq!(policy.confirmations.len(), networks.len());
+        assert_eq!(policy.confirmations[&Network::ARBITRUM], 3_600);
+        assert_eq!(policy.rules.len(), 2 + 4 * networks.len());
+        assert_eq!(lint_observers(&policy, None), []);
+        assert!(policy.destinations.is_empty());
+    }
+
+    #[test]
+    fn a_new_policy_has_amounts_that_fit_the_coin() {
+        let text = policy(&[Network::CARDANO]).unwrap();
+        for amount in ["\"100000\"", "\"2000000\"", "\"2500000 cardano/ada", "\"3 cardano/ada"] {
+            assert!(text.contains(amount), "{amount} is not in {text}");
+        }
+    }
+}

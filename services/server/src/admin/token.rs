@@ -1,0 +1,215 @@
+//! `strongroom-server token`: API tokens, with which programs send requests in the name of a person or machine of the charter.
+//! A token is written to a file that only its owner can read.
+
+use std::{collections::BTreeSet, path::PathBuf};
+
+use anyhow::Result;
+use clap::{Args, Subcommand};
+use ipnet::IpNet;
+use serde_json::json;
+use strongroom_api::{
+    access::{Bounds, Grant, Tokens, network, role_of},
+    config::Config,
+};
+use strongroom_cli::{Say, wait_for};
+use strongroom_credentials::TokenId;
+use strongroom_domain::{
+    Aggregate as _, ClientId, Event, PersonId, Recorded, Refusal, Rule, Timestamp,
+    charter::{Charter, Role},
+};
+use strongroom_eventlog::{EntryRef, leaf_hash};
+use strongroom_service::clock;
+use strongroom_store::RawRow;
+
+use crate::admin::{
+    ServerConfigFile,
+    config_file::OutputFile,
+    log::{each_row, server_state},
+};
+
+/// How long an API token works, unless its issuer chooses otherwise.
+pub(crate) const DEFAULT_LIFETIME_DAYS: u16 = 365;
+
+/// The time so many days from now.
+pub(crate) fn days_from_now(days: u16) -> Timestamp {
+    clock::now().plus_seconds(u64::from(days) * 86_400)
+}
+
+#[derive(Subcommand)]
+pub(crate) enum TokenCommand {
+    /// Create a token for a person or machine of the charter.
+    Issue(TokenIssue),
+    /// Revoke a token. All servers of the log refuse it at once.
+    Revoke {
+        #[command(flatten)]
+        config: ServerConfigFile,
+        /// The token's id: the part between the underscores.
+        token: String,
+    },
+    /// List all tokens, without their secrets.
+    List(ServerConfigFile),
+}
+
+#[derive(Args)]
+pub(crate) struct TokenIssue {
+    #[command(flatten)]
+    config: ServerConfigFile,
+    /// The person's id in the charter.
+    #[arg(long)]
+    person: PersonId,
+    /// The roles for which the token can be used. The person must have them.
+    #[arg(long = "role", required = true, num_args = 1.., value_parser = parse_role)]
+    roles: Vec<Role>,
+    /// Limit the token to the data of these clients. Default: all clients.
+    #[arg(long = "client", num_args = 1..)]
+    clients: Vec<ClientId>,
+    /// The networks from which the token can be used, such as 10.1.0.0/16. Default: all networks.
+    #[arg(long = "network", num_args = 1.., value_parser = network)]
+    networks: Vec<IpNet>,
+    /// The number of days after which the token expires.
+    #[arg(long, default_value_t = DEFAULT_LIFETIME_DAYS, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+    /// Issue a token that works until it is revoked. `strongroom-server check` warns about it.
+    #[arg(long, conflicts_with = "days")]
+    no_expiry: bool,
+    /// Where to write the token: a new file, with mode 0600.
+    #[arg(long)]
+    out: PathBuf,
+}
+
+fn parse_role(text: &str) -> Result<Role, String> {
+    role_of(text).ok_or_else(|| {
+        "expected a role of the charter, such as initiator, approver or auditor".to_owned()
+    })
+}
+
+impl TokenCommand {
+    pub(crate) fn run(&self, say: &mut Say<'_>) -> Result<()> {
+        match self {
+            Self::Issue(issue) => {
+                let out = OutputFile::create(&issue.out)?;
+                let config = issue.config.read()?;
+                issue.check_roles(&config)?;
+                wait_for(issue.run(&config, out, say))
+            }
+            Self::Revoke { config, token } => {
+                let config = config.read()?;
+                wait_for(async {
+                    Tokens(server_state(&config).await?).revoke(token, clock::now()).await?;
+                    say.json(&json!({ "revoked": token }))
+                })
+            }
+            Self::List(config) => {
+                let config = config.read()?;
+                wait_for(async { say.json(&Tokens(server_state(&config).await?).list().await?) })
+            }
+        }
+    }
+}
+
+impl TokenIssue {
+    async fn run(&self, config: &Config, out: OutputFile, say: &mut Say<'_>) -> Result<()> {
+        let roles: BTreeSet<Role> = self.roles.iter().copied().collect();
+        let tokens = Tokens(server_state(config).await?);
+        let clients: BTreeSet<ClientId> = self.clients.iter().copied().collect();
+        let clients = (!clients.is_empty()).then_some(clients);
+        let expires_at = (!self.no_expiry).then(|| days_from_now(self.days));
+        let bounds = Bounds { clients, networks: self.networks.clone(), expires_at };
+        let grant = Grant { person: self.person, roles: roles.clone(), bounds };
+        let id = hand_out(&tokens, grant, |line| out.write(line)).await?;
+        say.json(&json!({ "token": id.as_str(), "person": self.person, "roles": roles, "expires_at": expires_at }))
+    }
+
+    /// The server checks the roles at each request. Checking them here tells the operator early.
+    fn check_roles(&self, config: &Config) -> Result<()> {
+        let roles = &self.roles.iter().copied().collect::<BTreeSet<_>>();
+        let person = self.person;
+        let charter = read_charter(config)?;
+        let charter_in_force = charter.in_force()?;
+        let machine = charter_in_force.machines.get(&person).map(|machine| &machine.roles);
+        let charter_roles =
+            charter_in_force.people.get(&person).map(|person| &person.roles).or(machine);
+        if charter_roles.is_some_and(|charter_roles| roles.is_subset(charter_roles)) {
+            return Ok(());
+        }
+        let names = |roles: &BTreeSet<Role>| {
+            roles.iter().map(|role| role.name()).collect::<Vec<_>>().join(", ")
+        };
+        let reason = match charter_roles {
+            Some(charter_roles) => format!(
+                "the charter gives {person} the roles {}, so a token can't have the roles {}",
+                names(charter_roles),
+                names(roles)
+            ),
+            None => format!("the charter has no person or machine {person}"),
+        };
+        Err(Refusal::new(Rule::RoleMissing, reason).into())
+    }
+}
+
+/// Follows only the charter's events, which is much faster than verifying the log.
+pub(crate) fn read_charter(config: &Config) -> Result<Charter> {
+    let mut charter = Charter::default();
+    each_row(config, |row| {
+        let Some(entry) = read_entry(row) else { return Ok(()) };
+        for (_, event) in &entry.events {
+            let Event::Charter(event) = event else { continue };
+            let evolved = charter.evolve(event, entry.time);
+            evolved.map_err(|error| Refusal::new(Rule::CharterState, error.to_string()))?;
+        }
+        Ok(())
+    })?;
+    Ok(charter)
+}
+
+/// Creates a token, and gives its text to `write`. After a crash in between, the token is valid, but nobody has it. The
+/// list of tokens shows it.
+async fn hand_out(
+    tokens: &Tokens,
+    grant: Grant,
+    write: impl FnOnce(&[u8]) -> Result<()>,
+) -> Result<TokenId> {
+    let (text, id) = tokens.issue(grant, clock::now()).await?;
+    let line = zeroize::Zeroizing::new(format!("{}\n", text.expose()));
+    if let Err(error) = write(line.as_bytes()) {
+        // Nobody has the token, so it must not stay valid.
+        tokens.revoke(id.as_str(), clock::now()).await?;
+        return Err(error);
+    }
+    Ok(id)
+}
+
+/// Returns `None` if another build wrote the entry. It is skipped, because the server checks the roles anyway.
+fn read_entry(row: &RawRow) -> Option<Recorded> {
+    let entry = EntryRef::parse(&row.entry).ok()?;
+    Recorded::read(&entry, leaf_hash(&row.entry), &row.payload).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use anyhow::anyhow;
+    use strongroom_secrets::{Sealer, Secret};
+    use strongroom_service::state::ServerState;
+    use strongroom_store::{LogLocation, Options};
+
+    use super::*;
+    use strongroom_cli::card::random_person;
+
+    #[tokio::test]
+    async fn a_token_that_cannot_be_written_is_revoked() {
+        let folder = tempfile::tempdir().unwrap();
+        let sealer = Sealer::create(folder.path(), &Secret::new(b"passphrase".to_vec())).unwrap();
+        let log = LogLocation::Sqlite(folder.path().join("log.db"));
+        let file = folder.path().join("state.db");
+        let state = ServerState::open(&log, &Options::default(), &file, Arc::new(sealer)).await;
+        let tokens = Tokens(state.unwrap());
+        let roles = BTreeSet::from([Role::Auditor]);
+        let grant = Grant { person: random_person(), roles, bounds: Bounds::default() };
+        assert!(hand_out(&tokens, grant, |_| Err(anyhow!("the disk is full"))).await.is_err());
+        let listed = tokens.list().await.unwrap();
+        assert_eq!(listed.len(), 1);
+        assert!(listed[0].record.revoked_at.is_some());
+    }
+}

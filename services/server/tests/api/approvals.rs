@@ -1,0 +1,160 @@
+//! Answers to proposals: the right person signs the right text, once. Two of Ada, Bob and Cyd must approve each
+//! payment. Ian only asks for payments. Cyd does both, but can't approve her own.
+
+use serde_json::json;
+use strongroom_cli::{Approve, Say, UserConfigFile};
+use strongroom_domain::charter::Role;
+
+use crate::house::{House, Running, payment, person};
+
+async fn request_payment(house: &House, server: &Running, maker: &str) -> String {
+    let body = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let response = server.post(&house.token(maker), "/transactions", "asked", &body).await;
+    response.text("proposal")
+}
+
+/// Ada's answer by the command line.
+fn approval_by_ada(house: &House, server: &Running, proposal: &str) -> Approve {
+    Approve {
+        proposals: vec![proposal.parse().unwrap()],
+        waiting: false,
+        config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
+        decline: false,
+        yes: true,
+        follow: false,
+        ask: None,
+    }
+}
+
+#[tokio::test]
+async fn the_command_line_says_why_a_closed_proposal_has_no_statement() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&ian, "/transactions", "asked", &body).await;
+    let cancel = format!("/transactions/{}/cancel", response.text("transaction"));
+    assert_eq!(server.post(&ian, &cancel, "cancelled", &json!({})).await.status, 200);
+    let late = approval_by_ada(&house, &server, &response.text("proposal"));
+    let error = late.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
+    assert!(error.starts_with("not signed: the proposal is cancelled"), "{error}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_command_line_signs_exactly_the_statement_that_it_shows() {
+    let house = House::new();
+    let server = house.serve().await;
+    let proposal = request_payment(&house, &server, "ian").await;
+    let approve = approval_by_ada(&house, &server, &proposal);
+    let mut out = Vec::new();
+    approve.answer(&mut Say::to(&mut out)).await.unwrap();
+    let out = String::from_utf8(out).unwrap();
+    assert!(out.starts_with("Strongroom approval statement, version 1\n"), "{out}");
+    assert!(out.contains("PAY           0.01000000 LTC (1000000 litoshi)"), "{out}");
+    assert!(out.contains("Known as:     exchange"), "{out}");
+    let shown = server.get(&house.token("ada"), &format!("/approvals/{proposal}")).await;
+    let answers = shown.body["proposal"]["answers"].as_array().unwrap();
+    assert_eq!(answers.len(), 1);
+    assert_eq!(answers[0]["approver"], "00000000-0000-4000-8000-000000000001");
+    // If the response was lost, a repetition says that the answer is recorded.
+    let again = approve.answer(&mut Say::to(&mut Vec::new())).await.unwrap_err().to_string();
+    assert!(again.contains("rule already-answered"), "{again}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_maker_an_outsider_and_a_wrong_signature_do_not_count() {
+    let house = House::new();
+    let server = house.serve().await;
+    let proposal = request_payment(&house, &server, "cyd").await;
+    let path = format!("/approvals/{proposal}");
+    let own = server.signed(&house, "cyd", &proposal).await;
+    let maker = server.post(&house.token("cyd"), &path, "a", &own).await;
+    maker.is_problem(403, "refused/maker-checker");
+    // Another person's signature under one's own token.
+    let bobs = server.signed(&house, "bob", &proposal).await;
+    let borrowed = server.post(&house.token("ada"), &path, "a", &bobs).await;
+    borrowed.is_problem(422, "refused/approval-key-unknown");
+    let mut declined = bobs.clone();
+    declined["answer"] = "decline".into();
+    let turned = server.post(&house.token("bob"), &path, "a", &declined).await;
+    turned.is_problem(422, "refused/approval-signature");
+    assert_eq!(server.post(&house.token("bob"), &path, "b", &bobs).await.status, 200);
+    let twice = server.post(&house.token("bob"), &path, "c", &bobs).await;
+    twice.is_problem(422, "refused/already-answered");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn statements_are_given_for_open_proposals_and_for_each_answer() {
+    let house = House::new();
+    let server = house.serve().await;
+    let proposal = request_payment(&house, &server, "ian").await;
+    let bob = house.token("bob");
+    let path = format!("/approvals/{proposal}");
+    let declining = server.get(&bob, &format!("{path}?answer=decline")).await;
+    assert!(declining.text("statement").contains("\nDECLINE the following."));
+    let ada = "00000000-0000-4000-8000-000000000001";
+    let for_ada = server.get(&bob, &format!("{path}?approver={ada}")).await;
+    assert!(for_ada.text("statement").contains(&format!("I, approver {ada},")));
+    let waiting = server.get(&bob, "/approvals").await;
+    assert_eq!(waiting.body["items"].as_array().unwrap().len(), 1);
+    let shown = server.get(&bob, &path).await;
+    let id = shown.body["proposal"]["subject"]["transfer"]["intent"]["transfer"].clone();
+    let cancel = format!("/transactions/{}/cancel", id.as_str().unwrap());
+    let ian = house.token("ian");
+    assert_eq!(server.post(&ian, &cancel, "c", &json!({})).await.status, 200);
+    let closed = server.get(&bob, &path).await;
+    assert!(closed.body["statement"].is_null());
+    assert_eq!(closed.body["proposal"]["state"], "cancelled");
+    let waiting = server.get(&bob, "/approvals").await;
+    assert_eq!(waiting.body["items"], json!([]));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn one_route_opens_proposals_of_different_kinds() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let label = json!({ "labelled": format!("wallet-{}", house.wallet), "label": "Reserve" });
+    let rights = json!({ "person": person("ian"), "roles": ["officer"], "groups": [] });
+    for (kind, question) in [
+        ("prove-reserves", json!({})),
+        ("rename", label),
+        ("people", json!({ "change-rights": rights })),
+    ] {
+        let body = json!({ "subject": { kind: question }, "expires_in_s": 60 });
+        let opened = server.post(&ian, "/proposals", kind, &body).await;
+        assert_eq!(opened.status, 202, "{opened:?}");
+        let path = format!("/approvals/{}", opened.text("proposal"));
+        let shown = server.get(&ian, &path).await.body["proposal"].take();
+        assert_eq!((&shown["kind"], &shown["subject"][kind]), (&json!(kind), &question));
+    }
+    // Transfers have a route of their own.
+    let body = json!({ "subject": { "abandon": { "transfer": house.wallet } } });
+    server.post(&ian, "/proposals", "abandon", &body).await.is_problem(400, "malformed");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_address_of_a_withheld_deposit_can_have_its_usual_form() {
+    let house = House::new();
+    let officer = house.token_as(Role::Compliance);
+    let server = house.serve().await;
+    let deposits = server.get(&officer, "/deposits").await;
+    let propose = async |to: &str| {
+        let question = json!({
+            "deposit": deposits.body["items"][0]["deposit"], "ending": "returned", "to": to,
+            "record": "07".repeat(32),
+        });
+        let body = json!({ "subject": { "withhold": question } });
+        server.post(&officer, "/proposals", to, &body).await
+    };
+    propose("rltc1wrong").await.is_problem(422, "refused/address-invalid");
+    // The address is accepted. But the client has the money already.
+    let refused = propose(&house.stranger.as_str().to_uppercase()).await;
+    refused.is_problem(422, "refused/deposit-state");
+    server.stop().await;
+}

@@ -1,0 +1,268 @@
+//! Attempts to get more by a token than it allows: other roles, other clients, internal fields, and
+//! floods within one request. Ian has the role initiator, Bob is an approver, and Eve is an auditor.
+
+use std::fmt::Write as _;
+
+use serde_json::{Value, json};
+
+use crate::house::{House, Running, payment};
+
+/// Nothing has this id.
+const ID: &str = "00000000-0000-7000-8000-00000000ffff";
+
+/// Some mutations with valid arguments.
+fn mutations(house: &House) -> Vec<(&'static str, String)> {
+    let pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let pay = format!(
+        "requestTransfer(idempotencyKey: \"k\", account: {}, wallet: {}, asset: {}, amount: {}, \
+         destination: {}, feeCap: {}) {{ transaction }}",
+        pay["account"],
+        pay["wallet"],
+        pay["asset"],
+        pay["amount"],
+        pay["destination"],
+        pay["fee_cap"]
+    );
+    let answer = format!(
+        "answerProposal(idempotencyKey: \"k\", proposal: \"{ID}\", answer: \"approve\", \
+         key: \"00\", signature: \"00\") {{ proposal }}"
+    );
+    let wallet = format!(
+        "createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", key: \"{}\") \
+         {{ wallet }}",
+        house.free_key
+    );
+    vec![("requestTransfer", pay), ("answerProposal", answer), ("createWallet", wallet)]
+}
+
+fn rules(answer: &Value) -> Vec<&str> {
+    let errors = answer["errors"].as_array().map(Vec::as_slice).unwrap_or_default();
+    errors.iter().filter_map(|error| error["extensions"]["rule"].as_str()).collect()
+}
+
+#[tokio::test]
+async fn no_mutation_works_without_the_right_role() {
+    let house = House::new();
+    let server = house.serve().await;
+    let head = server.get(&house.token("eve"), "/log/head").await.body;
+    for (name, mutation) in &mutations(&house) {
+        // The auditor only reads, the approver can't request, and the initiator can't answer.
+        let other = if *name == "answerProposal" { "ian" } else { "bob" };
+        for person in ["eve", other] {
+            let token = house.token(person);
+            let once = server.graphql(&token, &format!("mutation {{ {mutation} }}")).await;
+            assert_eq!(rules(&once), ["role-missing"], "{person} {name}: {once}");
+            // Under misleading aliases, and several at once.
+            let aliased = format!("mutation {{ me: {mutation} logHead: {mutation} }}");
+            let aliased = server.graphql(&token, &aliased).await;
+            assert!(rules(&aliased).iter().all(|rule| *rule == "role-missing"), "{aliased}");
+            assert!(!rules(&aliased).is_empty() && aliased["data"].is_null(), "{aliased}");
+            // Through a fragment, and as one of several operations.
+            let inside = format!("mutation M {{ ...F }} fragment F on Mutation {{ {mutation} }}");
+            let inside = server.graphql(&token, &inside).await;
+            assert_eq!(rules(&inside), ["role-missing"], "{inside}");
+        }
+    }
+    assert_eq!(server.get(&house.token("eve"), "/log/head").await.body, head);
+    server.stop().await;
+}
+
+/// The other fields still work.
+#[tokio::test]
+async fn a_refused_field_is_refused_under_every_alias() {
+    let house = House::new();
+    let server = house.serve().await;
+    let (token, _) = token_for_one_client(&house, &server).await;
+    let query = "{ me { person } a: balances { asset } b: balances { asset } }";
+    let answer = server.graphql(&token, query).await;
+    assert_eq!(rules(&answer), ["role-missing", "role-missing"], "{answer}");
+    let data = &answer["data"];
+    assert!(data["me"]["person"].is_string(), "{answer}");
+    assert!(data["a"].is_null() && data["b"].is_null(), "{answer}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn batches_and_floods_of_aliases_are_refused() {
+    let house = House::new();
+    let server = house.serve().await;
+    let bearer = format!("Bearer {}", house.token("eve"));
+    let headers = [("authorization", bearer.as_str())];
+    let batch = json!([{ "query": "{ me { person } }" }, { "query": "{ me { person } }" }]);
+    let answer = server.send("POST", "/graphql", &headers, batch.to_string()).await;
+    answer.is_problem(400, "malformed");
+    let flood = |field: &str, count: usize| {
+        let fields: Vec<_> = (0..count).map(|n| format!("a{n}: {field}")).collect();
+        format!("{{ {} }}", fields.join(" "))
+    };
+    let few = server.graphql(&house.token("eve"), &flood("logHead { position }", 8)).await;
+    assert!(few["errors"].is_null(), "{few}");
+    for (field, count) in [("logHead { position }", 33), ("__typename", 600)] {
+        let many = server.graphql(&house.token("eve"), &flood(field, count)).await;
+        let message = many["errors"][0]["message"].as_str().unwrap().to_owned();
+        assert!(message.contains("at most"), "{many}");
+    }
+    // Hidden in fragments that use each other.
+    let mut bomb = "{ ...F0 }".to_owned();
+    for n in 0..12 {
+        let next = n + 1;
+        let _ = write!(bomb, " fragment F{n} on Query {{ ...F{next} ...F{next} }}");
+    }
+    bomb.push_str(" fragment F12 on Query { a: logHead { position } b: logHead { position } }");
+    let answer = server.graphql(&house.token("eve"), &bomb).await;
+    assert!(answer["errors"].is_array(), "{answer}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn internal_fields_are_refused_and_not_ignored() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let mut pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let extra = [
+        ("maker", json!("00000000-0000-4000-8000-000000000001")),
+        ("proposal", json!(ID)),
+        ("state", json!("approved")),
+        ("quorum", json!([])),
+    ];
+    for (field, value) in extra {
+        pay[field] = value;
+        server.post(&ian, "/transactions", "k", &pay).await.is_problem(400, "malformed");
+        pay.as_object_mut().unwrap().remove(field);
+    }
+    let account = json!({ "asset": "litecoin-regtest/ltc", "total": "1" });
+    server.post(&ian, "/accounts", "k", &account).await.is_problem(400, "malformed");
+    let page = server.get(&ian, "/accounts?client_limit=none").await;
+    page.is_problem(400, "malformed");
+    let unknown = format!(
+        "mutation {{ createWallet(idempotencyKey: \"k\", network: \"litecoin-regtest\", \
+         key: \"{}\", by: \"{ID}\") {{ wallet }} }}",
+        house.free_key
+    );
+    let answer = server.graphql(&ian, &unknown).await;
+    assert!(answer["errors"].is_array() && answer["data"].is_null(), "{answer}");
+    server.stop().await;
+}
+
+/// Returns an initiator's token for one client, and this client's account.
+pub(crate) async fn token_for_one_client(house: &House, server: &Running) -> (String, String) {
+    let body = json!({ "asset": "litecoin-regtest/ltc" });
+    let opened = server.post(&house.token("ian"), "/accounts", "of-another", &body).await;
+    let client = opened.text("client");
+    let account = opened.text("account");
+    let out = house.path("limited.token");
+    let out = out.to_str().unwrap();
+    let ian = ["--person", "00000000-0000-4000-8000-000000000004", "--role", "initiator"];
+    let rest = ["--client", &client, "--out", out];
+    house.say_token("issue", &[&ian[..], &rest].concat()).unwrap();
+    (std::fs::read_to_string(out).unwrap().trim().to_owned(), account)
+}
+
+#[tokio::test]
+async fn a_token_for_one_client_finds_nothing_of_another() {
+    let house = House::new();
+    let server = house.serve().await;
+    let (token, own) = token_for_one_client(&house, &server).await;
+    let ian = house.token("ian");
+    // A payment of the other client.
+    let pay = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&ian, "/transactions", "p", &pay).await;
+    assert_eq!(response.status, 202, "{response:?}");
+    let other = house.account.to_string();
+    let transaction = response.text("transaction");
+    // Lists contain the client's own account, and nothing of others.
+    assert_eq!(server.get(&token, &format!("/accounts/{own}")).await.status, 200);
+    let listed = server.get(&token, "/accounts").await.body["items"].clone();
+    assert_eq!(listed.as_array().unwrap().len(), 1, "{listed}");
+    assert_eq!(listed[0]["account"], own);
+    for path in ["/transactions", "/deposits", &format!("/transactions?account={other}")] {
+        let listed = server.get(&token, path).await;
+        assert_eq!(listed.body["items"], json!([]), "{path}: {listed:?}");
+        let others = server.get(&ian, path).await;
+        assert_ne!(others.body["items"], json!([]), "{path}: there is something to find");
+    }
+    // Another client's data looks as if it didn't exist.
+    for path in [format!("/accounts/{other}"), format!("/transactions/{transaction}")] {
+        let hidden = server.get(&token, &path).await;
+        let never = format!("{}/{ID}", path.rsplit_once('/').unwrap().0);
+        let never = server.get(&token, &never).await;
+        hidden.is_problem(404, "not-found");
+        let detail = |body: &Value| {
+            let id = path.rsplit_once('/').unwrap().1;
+            body["detail"].as_str().unwrap().replace(id, "").replace(ID, "")
+        };
+        assert_eq!(detail(&hidden.body), detail(&never.body));
+    }
+    // Nothing can be done with it either.
+    let sign = format!("/transactions/{transaction}/sign");
+    server.post(&token, &sign, "s", &json!({})).await.is_problem(404, "not-found");
+    let cancel = format!("/transactions/{transaction}/cancel");
+    server.post(&token, &cancel, "c", &json!({})).await.is_problem(404, "not-found");
+    server.post(&token, "/transactions", "q", &pay).await.is_problem(404, "not-found");
+    // Not even with the Idempotency-Key of the other client's request.
+    server.post(&token, "/transactions", "p", &pay).await.is_problem(404, "not-found");
+    let derive = format!("/wallets/{}/addresses", house.wallet);
+    let body = json!({ "account": other });
+    server.post(&token, &derive, "d", &body).await.is_problem(404, "not-found");
+    let open = json!({ "asset": "litecoin-regtest/ltc" });
+    server.post(&token, "/accounts", "o", &open).await.is_problem(403, "refused/role-missing");
+    // Data that concerns all clients isn't available either, by REST or GraphQL.
+    for path in ["/events", "/balances", "/wallets", "/approvals", "/receipts/1", "/keys"] {
+        server.get(&token, path).await.is_problem(403, "refused/role-missing");
+    }
+    let query = format!("{{ account(id: \"{other}\") {{ account {{ total }} }} }}");
+    let answer = server.graphql(&token, &query).await;
+    assert_eq!(answer["errors"][0]["extensions"]["status"], 404, "{answer}");
+    for query in [
+        "{ balances { asset } }",
+        "{ events { items { payload } } }",
+        "{ approvals { items { proposal } } }",
+        "{ wallets { items { wallet } } }",
+    ] {
+        let answer = server.graphql(&token, query).await;
+        assert_eq!(rules(&answer), ["role-missing"], "{query}: {answer}");
+    }
+    let listed = server.graphql(&token, "{ accounts { items { account } } }").await;
+    assert_eq!(listed["data"]["accounts"]["items"], json!([{ "account": own }]), "{listed}");
+    server.stop().await;
+}
+
+/// A page names a next one only if there are more.
+#[tokio::test]
+async fn a_token_for_one_client_gets_full_pages() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let (token, first) = token_for_one_client(&house, &server).await;
+    let client =
+        server.get(&token, &format!("/accounts/{first}")).await.body["account"]["client"].clone();
+    let mut own = vec![json!(first)];
+    for n in 0..2 {
+        // Before each there is an account of another client.
+        let mut body = json!({ "asset": "litecoin-regtest/ltc" });
+        server.post(&ian, "/accounts", &format!("another{n}"), &body).await;
+        body["client"] = client.clone();
+        own.push(
+            server.post(&ian, "/accounts", &format!("own{n}"), &body).await.body["account"].clone(),
+        );
+    }
+    let mut path = "/accounts?limit=1".to_owned();
+    let mut pages = Vec::new();
+    loop {
+        let page = server.get(&token, &path).await.body;
+        pages.push(page["items"][0]["account"].clone());
+        let Some(next) = page["next"].as_u64() else { break };
+        path = format!("/accounts?limit=1&after={next}");
+    }
+    assert_eq!(pages, own);
+    let whole = server.get(&token, "/accounts?limit=3").await.body;
+    assert_eq!((whole["items"].as_array().unwrap().len(), &whole["next"]), (3, &Value::Null));
+    // Another client's accounts are missing even if the filter names the client.
+    let accounts = server.get(&ian, "/accounts").await.body;
+    let another = &accounts["items"][0]["client"];
+    let named =
+        server.get(&token, &format!("/accounts?client={}", another.as_str().unwrap())).await;
+    assert_eq!((&named.body["items"], &named.body["next"]), (&json!([]), &Value::Null));
+    server.stop().await;
+}

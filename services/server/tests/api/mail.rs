@@ -1,0 +1,277 @@
+//! E-mail to people, through a real mail server (`scripts/install aiosmtpd`), and who may set their addresses.
+
+use std::{process::Stdio, time::Duration};
+
+use serde_json::{Value, json};
+use strongroom_domain::{Command as LedgerCommand, charter::Role, proposal::Subject};
+use tokio::{
+    io::{AsyncBufReadExt as _, BufReader, Lines},
+    process::{Child, ChildStdout, Command},
+    time::{sleep, timeout},
+};
+
+use crate::{
+    house::{House, Running, admin, approve, payment, person, write_private},
+    observers::{execute, record_deposit},
+};
+
+/// An address of this machine that the server treats like another machine's.
+const ELSEWHERE: &str = "127.0.0.2";
+/// A test fails after this time instead of hanging.
+const WAIT_TIMEOUT: Duration = Duration::from_mins(1);
+
+struct MailServer {
+    _process: Child,
+    output: Lines<BufReader<ChildStdout>>,
+    /// The beginning of the section `[mail]`.
+    config: String,
+}
+
+impl MailServer {
+    /// With the files of a certificate and its key, it demands TLS and a password.
+    async fn start(host: &str, tls_files: &[String]) -> Self {
+        let mut process = Command::new("/usr/bin/python3")
+            .args(["-c", include_str!("mail_server.py"), host])
+            .args(tls_files)
+            .stdout(Stdio::piped())
+            .kill_on_drop(true)
+            .spawn()
+            .unwrap();
+        let mut output = BufReader::new(process.stdout.take().unwrap()).lines();
+        let port = output.next_line().await.unwrap();
+        assert!(port.is_some(), "the mail server doesn't start: run scripts/install aiosmtpd");
+        let config = format!(
+            "[mail]\nhost = \"{host}\"\nport = {}\nfrom = \"custody@example.com\"\n",
+            port.unwrap()
+        );
+        Self { _process: process, output, config }
+    }
+
+    /// Returns the text of the next message, which must be for this person alone.
+    async fn next_for(&mut self, name: &str) -> String {
+        let line = timeout(WAIT_TIMEOUT, self.output.next_line()).await.unwrap().unwrap().unwrap();
+        let message: Value = serde_json::from_str(&line).unwrap();
+        assert_eq!(message["to"], json!([format!("{name}@example.com")]), "{message}");
+        message["text"].as_str().unwrap().to_owned()
+    }
+}
+
+async fn set_email(house: &House, server: &Running, name: &str, address: &str) {
+    let body = json!({ "email": address });
+    let answer = server.post(&house.token(name), "/me/email", "k", &body).await;
+    assert_eq!(answer.status, 200, "{answer:?}");
+}
+
+/// Asks for a payment that Ada, Bob and Cyd can answer, and returns its proposal.
+async fn request_payment(house: &House, server: &Running, key: &str) -> String {
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    server.post(&house.token("ian"), "/transactions", key, &body).await.text("proposal")
+}
+
+/// Waits until the job `mail` has an alarm, and returns it.
+async fn mail_alarm(house: &House, server: &Running) -> Value {
+    let polling = async {
+        loop {
+            let alarms = server.get(&house.token("kim"), "/alarms").await.body;
+            let mut alarms = alarms.as_array().unwrap().iter();
+            if let Some(alarm) = alarms.find(|alarm| alarm["job"] == "mail") {
+                return alarm.clone();
+            }
+            sleep(Duration::from_millis(20)).await;
+        }
+    };
+    timeout(WAIT_TIMEOUT, polling).await.unwrap()
+}
+
+#[tokio::test]
+async fn an_approver_gets_a_link_and_nothing_secret() {
+    let house = House::new();
+    let identity = rcgen::generate_simple_self_signed([ELSEWHERE.to_owned()]).unwrap();
+    write_private(&house.path("mail.pem"), &identity.cert.pem());
+    write_private(&house.path("mail.key"), &identity.signing_key.serialize_pem());
+    write_private(&house.path("mail.password"), "open sesame");
+    let files = ["mail.pem", "mail.key"].map(|name| house.path(name).display().to_string());
+    let mut mail = MailServer::start(ELSEWHERE, &files).await;
+    let config = format!(
+        "{}pause_s = 0\nuser = \"custody\"\npassword_file = \"mail.password\"\n\
+         certificate_file = \"mail.pem\"\n[sign_in]\norigin = \"http://localhost:3008\"\n",
+        mail.config
+    );
+    let server = house.serve_with(&config).await;
+    // Ian can't answer, so no message is for him.
+    set_email(&house, &server, "ian", "ian@example.com").await;
+    set_email(&house, &server, "bob", "bob@example.com").await;
+    let proposal = request_payment(&house, &server, "first").await;
+    let text = mail.next_for("bob").await;
+    let (header, body) = text.split_once("\r\n\r\n").unwrap();
+    assert!(header.contains("Subject: Strongroom: Proposals that wait for your answer\r\n"));
+    let link = format!("http://localhost:3008/approvals/{proposal}");
+    let expected = [
+        "Proposals that wait for your answer: 1",
+        link.as_str(),
+        "",
+        "Read on the page what this is about, and decide only there.",
+        "Strongroom never asks for a code or a password by e-mail.",
+    ];
+    assert_eq!(body.lines().collect::<Vec<_>>(), expected);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn forty_requests_during_a_pause_become_one_message() {
+    let house = House::new();
+    let mut mail = MailServer::start("127.0.0.1", &[]).await;
+    let server = house.serve().await;
+    set_email(&house, &server, "bob", "bob@example.com").await;
+    request_payment(&house, &server, "first").await;
+    server.stop().await;
+    let with_pause = format!("{}pause_s = 3600\n", mail.config);
+    let server = house.serve_with(&with_pause).await;
+    assert!(mail.next_for("bob").await.contains("your answer: 1\r\n"));
+    for number in 0..40 {
+        request_payment(&house, &server, &format!("more-{number}")).await;
+    }
+    server.stop().await;
+    // The job looks at once after a start, but the pause has survived. Only Cyd has none.
+    let server = house.serve().await;
+    set_email(&house, &server, "cyd", "cyd@example.com").await;
+    server.stop().await;
+    let server = house.serve_with(&with_pause).await;
+    assert!(mail.next_for("cyd").await.contains("your answer: 41\r\n"));
+    server.stop().await;
+    // Without the pause, Bob hears what he has missed. Cyd knows all of it.
+    let server = house.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
+    let text = mail.next_for("bob").await;
+    assert!(text.contains("your answer: 41\r\n") && text.contains("/approvals\r\n"), "{text}");
+    set_email(&house, &server, "ada", "ada@example.com").await;
+    mail.next_for("ada").await;
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_compliance_officer_hears_of_a_held_deposit() {
+    let house = House::new();
+    let board = json!([{ "approvals": 2, "group": "board" }]);
+    let governance = json!({ "change-governance": {
+        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy_delay_s": 0,
+    }});
+    house.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let rules = json!({
+        "lists": { "need": ["own"], "max_age_s": 172_800, "names_at": 92 },
+        "keep_years": { "identity": 5, "travel_rule": 5, "contact": 0, "reserves": 0 },
+    });
+    let wallet = house.wallet;
+    let account = house.account;
+    house.with_bus(async move |bus| {
+        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+        policy.version += 1;
+        policy.compliance = serde_json::from_value(rules).unwrap();
+        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+        execute(bus, LedgerCommand::EnactPolicy { proposal }).await;
+        record_deposit(bus, wallet, account).await;
+    });
+    let officer = house.token_as(Role::Compliance);
+    let mut mail = MailServer::start("127.0.0.1", &[]).await;
+    let config = format!(
+        "{}pause_s = 0\ncompliance_server = \"https://officers.example.com\"\n",
+        mail.config
+    );
+    let server = house.serve_with(&config).await;
+    let address = json!({ "email": "ian@example.com" });
+    assert_eq!(server.post(&officer, "/me/email", "k", &address).await.status, 200);
+    let text = mail.next_for("ian").await;
+    let paragraph = "compliance officers: 1\r\nhttps://officers.example.com/reviews\r\n";
+    assert!(text.contains(paragraph), "{text}");
+    // Without `compliance_server`, the message links to this page.
+    let page = server.raw("/compliance/clearances", Some(&officer)).await.text();
+    assert!(page.contains("Compliance holds <b>1 deposit</b>."), "{page}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_refused_address_raises_an_alarm_and_stops_nobody() {
+    let house = House::new();
+    let mut mail = MailServer::start("127.0.0.1", &[]).await;
+    let server = house.serve_with(&format!("{}pause_s = 0\n", mail.config)).await;
+    set_email(&house, &server, "ada", "gone@example.com").await;
+    request_payment(&house, &server, "first").await;
+    let alarm = mail_alarm(&house, &server).await;
+    assert_eq!(alarm["subject"], person("ada").to_string());
+    assert!(!alarm.to_string().contains("gone@"), "{alarm}");
+    set_email(&house, &server, "bob", "bob@example.com").await;
+    assert!(!mail.next_for("bob").await.contains("Alarms"), "only administrators can mend it");
+    set_email(&house, &server, "kim", "kim@example.com").await;
+    let text = mail.next_for("kim").await;
+    assert!(text.contains("Alarms that your role can mend: ") && text.contains("/security\r\n"));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_message_waits_while_the_mail_server_lacks_tls() {
+    let house = House::new();
+    let plain = MailServer::start(ELSEWHERE, &[]).await;
+    let server = house.serve_with(&format!("{}pause_s = 0\n", plain.config)).await;
+    set_email(&house, &server, "bob", "bob@example.com").await;
+    let proposal = request_payment(&house, &server, "first").await;
+    let alarm = mail_alarm(&house, &server).await;
+    assert_eq!(alarm["subject"], "mail-server");
+    assert!(alarm["reason"].as_str().unwrap().contains("STARTTLS"), "{alarm}");
+    server.stop().await;
+    let mut mail = MailServer::start("127.0.0.1", &[]).await;
+    let server = house.serve_with(&mail.config).await;
+    assert!(mail.next_for("bob").await.contains(&proposal));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn only_administrators_see_and_set_addresses_of_others() {
+    let house = House::new();
+    let server = house.serve().await;
+    let kim = house.token("kim");
+    let bob = house.token("bob");
+    let path = format!("/contacts/{}", person("bob"));
+    let body = json!({ "name": "Bob", "email": "bob@example.com" });
+    server.post(&bob, &path, "k", &body).await.is_problem(403, "refused/role-missing");
+    assert_eq!(server.post(&kim, &path, "k", &body).await.status, 200);
+    let with_header = json!({ "email": "bob@example.com\r\nBcc: eve@example.com" });
+    assert_eq!(server.post(&bob, "/me/email", "k", &with_header).await.status, 400);
+    set_email(&house, &server, "bob", "robert@example.com").await;
+    let own = json!([{ "person": person("bob"), "name": "Bob", "email": "robert@example.com" }]);
+    assert_eq!(server.get(&bob, "/contacts").await.body, own);
+    for path in ["/contacts", "/people"] {
+        assert!(!server.get(&house.token("eve"), path).await.body.to_string().contains("robert@"));
+    }
+    // `strongroom-server names` keeps the address of somebody who has only a name in its file, and erases who isn't in it.
+    let file = house.path("names.json").display().to_string();
+    let store = |people: Value| {
+        std::fs::write(&file, people.to_string()).unwrap();
+        admin(&["names", &file, "--config", &house.server_config()]).unwrap();
+    };
+    store(json!({ person("bob").to_string(): "Bob" }));
+    assert_eq!(server.get(&kim, "/contacts").await.body, own);
+    store(json!({ person("ada").to_string(): { "email": "ada@example.com" } }));
+    let only_ada = json!([{ "person": person("ada"), "name": null, "email": "ada@example.com" }]);
+    assert_eq!(server.get(&kim, "/contacts").await.body, only_ada);
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn only_the_maker_names_a_proposed_person_and_only_once() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let enrol = json!({ "subject": { "people": { "enrol": {
+        "id": "00000000-0000-4000-8000-000000000077", "roles": ["viewer"], "groups": [],
+        "approval_keys": [], "invitation": null,
+    }}}});
+    let opened = server.post(&ian, "/proposals", "enrol", &enrol).await;
+    let path = format!("/approvals/{}/contact", opened.body["proposal"].as_str().unwrap());
+    let vera = json!({ "name": "Vera", "email": "vera@example.com" });
+    assert_eq!(server.post(&house.token("cyd"), &path, "k", &vera).await.status, 404);
+    assert_eq!(server.post(&ian, &path, "k", &vera).await.status, 200);
+    assert_eq!(server.post(&ian, &path, "k", &json!({ "name": "Eve" })).await.status, 400);
+    // A repeated request succeeds, so the first name is still stored.
+    assert_eq!(server.post(&ian, &path, "k", &vera).await.status, 200);
+    server.stop().await;
+}

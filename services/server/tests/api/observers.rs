@@ -1,0 +1,285 @@
+//! The routes of observers, the form of compliance officers who stand in for them, and how the observer fails.
+//! Tests with chain nodes are in the workspace's `tests`.
+
+use std::time::Duration;
+
+use ed25519_dalek::Signer as _;
+use serde_json::{Value, json};
+use strongroom_commands::{Bus, Request};
+use strongroom_domain::{
+    AccountId, Actor, Amount, Bytes, Command, DepositId, Digest, LogId, Network, PersonId,
+    WalletId,
+    charter::{Machine, PeopleChange, Role, Signed},
+    clearance::Check,
+    deposit::{BlockRef, DepositSeen, Origin},
+    fact_content,
+    observation::{ChainFact, MAX_FACTS, Observation},
+    policy::{Cleared, Demand, PolicyRule, Scope},
+    proposal::Subject,
+    statement,
+};
+use strongroom_follower::AskError;
+use strongroom_observer::ObserverConfig;
+use strongroom_service::clock;
+use uuid::Uuid;
+
+use crate::{
+    house::{House, Running, approve, cli, seeded, write_private},
+    pages::proposal,
+    telling::{SECRET, receiver},
+};
+
+const OBSERVER: PersonId = PersonId(Uuid::from_u128(0xb1));
+/// The seed of the observer's key.
+const SEED: u8 = 77;
+/// A node that never answers.
+const NODE: &str = "[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"http://127.0.0.1:9\"\n";
+
+/// A deposit that has its confirmations, and waits for the observer.
+struct AwaitedDeposit {
+    id: DepositId,
+    content: Digest,
+    log: LogId,
+}
+
+fn enrolment(key: Bytes) -> PeopleChange {
+    PeopleChange::EnrolMachine(Machine {
+        id: OBSERVER,
+        key,
+        roles: [Role::Observer].into(),
+        scopes: [].into(),
+        networks: Vec::new(),
+        expires_at: clock::now().plus_seconds(3600),
+    })
+}
+
+fn house_with_observer() -> House {
+    let house = House::new();
+    house.agree(vec![enrolment(Bytes(seeded(SEED).verifying_key().to_bytes().to_vec()))]);
+    house
+}
+
+pub(crate) async fn execute(bus: &Bus, command: Command) {
+    bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+}
+
+async fn demand_observer(bus: &Bus) {
+    let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+    policy.version += 1;
+    policy.rules.push(PolicyRule {
+        id: "observed".to_owned().try_into().unwrap(),
+        scope: Scope::default(),
+        demand: Demand::Cleared(Cleared { check: Check::Observers(1), max_age_s: 86_400 }),
+    });
+    let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+    execute(bus, Command::EnactPolicy { proposal }).await;
+}
+
+/// Records a deposit that has its confirmations, and whose senders are unknown.
+pub(crate) async fn record_deposit(bus: &Bus, wallet: WalletId, account: AccountId) -> DepositId {
+    let address = bus.read(|state| {
+        let holding = state.wallets.get(&wallet).unwrap().holding().unwrap();
+        holding.addresses.deposits_from(0).next().unwrap().1.clone()
+    });
+    let place = format!("{}:0", "ef".repeat(32));
+    let id = DepositId::of(Network::LITECOIN_REGTEST, &place);
+    let seen = DepositSeen {
+        wallet,
+        address,
+        account,
+        asset: Network::LITECOIN_REGTEST.native_asset(),
+        amount: Amount::new(500_000),
+        origin: Origin::Payment,
+        place,
+        block: BlockRef { height: 102, hash: "12".repeat(32) },
+        senders: None,
+    };
+    execute(bus, Command::SeeDeposit { deposit: id, seen }).await;
+    execute(bus, Command::CreditDeposit { deposit: id, confirmations: 6 }).await;
+    id
+}
+
+impl AwaitedDeposit {
+    /// Lets the policy demand an observer, and records a deposit.
+    fn record(house: &House) -> Self {
+        let wallet = house.wallet;
+        let account = house.account;
+        house.with_bus(async move |bus| {
+            demand_observer(bus).await;
+            let id = record_deposit(bus, wallet, account).await;
+            bus.read(|state| Self {
+                id,
+                content: fact_content(state, ChainFact::Deposit(id)).unwrap(),
+                log: state.charter.in_force().unwrap().log,
+            })
+        })
+    }
+
+    /// The body of an observation that the key of this seed has signed.
+    fn observation(&self, seed: u8) -> Value {
+        let fact = ChainFact::Deposit(self.id);
+        let mut signed =
+            Signed { machine: OBSERVER, at: clock::now(), signature: Bytes::default() };
+        let text = statement::observation(self.log, &signed, &[(fact, self.content)].into());
+        signed.signature = Bytes(seeded(seed).sign(text.as_bytes()).to_bytes().to_vec());
+        let observation = Observation { facts: [fact].into(), signed };
+        json!({ "observation": observation })
+    }
+
+    /// Waits until a field of the deposit's row contains the text.
+    async fn until(&self, server: &Running, token: &str, field: &str, text: &str) {
+        let id = self.id.to_string();
+        let matches = |row: &Value| {
+            row["deposit"] == id && row[field].as_str().is_some_and(|value| value.contains(text))
+        };
+        for _ in 0..1000 {
+            let page = server.get(token, "/deposits").await.body;
+            if page["items"].as_array().is_some_and(|rows| rows.iter().any(matches)) {
+                return;
+            }
+            tokio::time::sleep(Duration::from_millis(20)).await;
+        }
+        panic!("never {text}: {}", server.get(token, "/deposits").await.body);
+    }
+}
+
+fn assert_refused(answer: Result<Value, AskError>, part: &str) {
+    let error = answer.unwrap_err().to_string();
+    assert!(error.contains(part), "{error}");
+}
+
+#[tokio::test]
+async fn a_deposit_is_credited_after_an_observation() {
+    let house = house_with_observer();
+    let deposit = AwaitedDeposit::record(&house);
+    let server = house.serve_for_machines("").await;
+    let eve = house.token("eve");
+    deposit.until(&server, &eve, "waiting", "waits for 1 more observer").await;
+    let observers = server.get(&eve, "/reconciliation").await.body["observers"].take();
+    assert_eq!(observers, json!([{ "machine": OBSERVER, "last_entry_at": null }]));
+
+    let observer = server.machine(OBSERVER, SEED);
+    let body = deposit.observation(SEED);
+    let answer = observer.post("/api/v1/observations", "first", &body).await.unwrap();
+    let position = answer["position"].as_u64().unwrap();
+    let entries = observer.entries(position - 1, 0).await.unwrap();
+    assert!(String::from_utf8_lossy(&entries[0].payload).contains("reconciliation.observed"));
+    deposit.until(&server, &eve, "state", "credited").await;
+    let status = server.get(&eve, "/reconciliation").await.body;
+    assert!(status["observers"][0]["last_entry_at"].is_string(), "{status}");
+    let repeated = observer.post("/api/v1/observations", "second", &body).await.unwrap();
+    assert!(repeated["position"].is_null(), "nothing waits for it any more: {repeated}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_observation_needs_the_observers_role_and_signature() {
+    let house = house_with_observer();
+    let deposit = AwaitedDeposit::record(&house);
+    let server = house.serve_for_machines("").await;
+    let eve = house.token("eve");
+    let by_auditor = server.post(&eve, "/observations", "k", &deposit.observation(SEED)).await;
+    by_auditor.is_problem(403, "refused/role-missing");
+    let observer = server.machine(OBSERVER, SEED);
+    let forged = deposit.observation(SEED + 1);
+    assert_refused(observer.post("/api/v1/observations", "k", &forged).await, "did not sign");
+    deposit.until(&server, &eve, "state", "checking").await;
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_longest_observation_reaches_the_rules() {
+    let house = house_with_observer();
+    let server = house.serve_for_machines("").await;
+    let fact = |_| json!({ "unpaid": { "transfer": Uuid::new_v4(), "attempt": u32::MAX } });
+    let facts: Vec<_> = (0..MAX_FACTS).map(fact).collect();
+    let signed = Signed { machine: OBSERVER, at: clock::now(), signature: Bytes(vec![0; 64]) };
+    let body = json!({ "observation": { "facts": facts, "signed": signed } });
+    let answer = server.machine(OBSERVER, SEED).post("/api/v1/observations", "k", &body).await;
+    assert_refused(answer, "the log doesn't say");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn only_observers_report_blocks_of_networks_with_a_node() {
+    let house = house_with_observer();
+    let server = house.serve_for_machines(NODE).await;
+    let observer = server.machine(OBSERVER, SEED);
+    let block = json!({ "network": "litecoin-regtest", "height": 102 });
+    assert_eq!(observer.post("/api/v1/unread-blocks", "k", &block).await.unwrap(), block);
+    let by_auditor = server.post(&house.token("eve"), "/unread-blocks", "k", &block).await;
+    by_auditor.is_problem(403, "refused/role-missing");
+    let elsewhere = json!({ "network": "ethereum-dev", "height": 102 });
+    let answer = observer.post("/api/v1/unread-blocks", "k", &elsewhere).await;
+    assert_refused(answer, "there is no node for the network ethereum-dev");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_officer_proposes_to_stand_in_for_observers() {
+    let house = house_with_observer();
+    let board = json!([{ "approvals": 2, "group": "board" }]);
+    let governance = json!({ "change-governance": {
+        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy_delay_s": 0,
+    }});
+    house.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let deposit = AwaitedDeposit::record(&house);
+    let officer = house.token_as(Role::Compliance);
+    let server = house.serve().await;
+    let path = format!("/compliance/observers?awaited={}", deposit.id);
+    let page = server.raw(&path, Some(&officer)).await.text();
+    assert!(page.contains(&OBSERVER.to_string()), "{page}");
+    let request = proposal(&page, "confirm-on-chain");
+    let proposed = server.post(&officer, "/proposals", "confirm", &request).await;
+    assert_eq!(proposed.status, 202, "{proposed:?}");
+
+    let approval_path = format!("/approvals/{}", proposed.text("proposal"));
+    let approval = server.raw(&approval_path, Some(&house.token("bob"))).await.text();
+    assert!(approval.contains("instead of the observers"), "{approval}");
+    assert!(approval.contains(&deposit.content.to_string()), "{approval}");
+    server.stop().await;
+}
+
+/// Runs the observer until it fails, and returns its error. No log has the genesis in its configuration.
+async fn observe(house: &House, origin: &str, more: &str) -> String {
+    let config = format!(
+        "data = \"observer\"\nserver = \"{origin}\"\ngenesis = \"{}\"\nmachine = \"{OBSERVER}\"\n\
+         key = \"observer.key\"\npassphrase_file = \"passphrase\"\n{more}",
+        Digest([7; 32])
+    );
+    let path = house.path("observer.toml");
+    std::fs::write(&path, config).unwrap();
+    let config = ObserverConfig::read(&path).unwrap();
+    // It starts its own runtime. A detached thread lets the test time out if it never returns.
+    let (finish, finished) = tokio::sync::oneshot::channel();
+    std::thread::spawn(move || finish.send(strongroom_observer::observe(&config)));
+    let result = tokio::time::timeout(Duration::from_mins(2), finished).await;
+    result.unwrap().unwrap().unwrap_err().to_string()
+}
+
+#[tokio::test]
+async fn a_wrong_log_raises_one_alarm_before_the_observer_ends() {
+    let house = House::new();
+    let path = |name: &str| house.path(name).to_str().unwrap().to_owned();
+    let key_folder = path("observer.key");
+    let passphrase = path("passphrase");
+    let key = cli(&["key", "new", "--out", &key_folder, "--passphrase-file", &passphrase]).unwrap();
+    house.agree(vec![enrolment(serde_json::from_value(key["public_key"].clone()).unwrap())]);
+    let server = house.serve_for_machines("").await;
+    let (url, mut messages) = receiver().await;
+    write_private(&house.path("pager.secret"), SECRET);
+    let more = format!(
+        "{NODE}[[webhooks]]\nid = \"pager\"\nurl = \"{url}\"\nsecret_file = \"pager.secret\"\n\
+         allow_private = true\n"
+    );
+    for _ in 0..2 {
+        let refusal = observe(&house, &server.origin(), &more).await;
+        assert!(refusal.contains("the log is wrong"), "{refusal}");
+    }
+    let (_, message) = messages.try_recv().unwrap();
+    assert_eq!(message["type"], "alarm.opened");
+    assert_eq!(message["data"]["ids"]["job"], "log");
+    assert!(messages.is_empty(), "a restart repeats no alarm");
+    server.stop().await;
+}

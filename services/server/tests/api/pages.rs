@@ -1,0 +1,359 @@
+//! What the pages say to different people. Tests with a real browser are in the workspace's `tests`.
+
+use std::{path::Path, time::Instant};
+
+use serde_json::{Value, json};
+use strongroom_commands::Request;
+use strongroom_domain::{
+    Actor, Amount, Command, DifferenceId, Network,
+    charter::Role,
+    deposit::BlockRef,
+    proposal::Subject,
+    reconciliation::{DifferenceFound, DifferenceKind},
+};
+use strongroom_projections::TRANSFERS;
+
+use crate::house::{House, PEOPLE, admin, approve, payment, person};
+
+#[tokio::test]
+async fn a_hundred_other_proposals_do_not_hide_what_awaits_approval() {
+    let house = House::new();
+    let server = house.serve().await;
+    let cyd = house.token("cyd");
+    let ian = house.token("ian");
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    // Cyd can't answer her own.
+    for number in 0..100 {
+        let own = server.post(&cyd, "/transactions", &format!("own-{number}"), &body).await;
+        assert!(!own.text("proposal").is_empty());
+    }
+    let proposal = server.post(&ian, "/transactions", "asked", &body).await.text("proposal");
+    let page = server.raw("/approvals", Some(&cyd)).await.text();
+    let (mine, _) = page.split_once("Waiting for others").unwrap();
+    assert!(mine.contains(&format!("/approvals/{proposal}")), "{page}");
+    assert!(mine.contains("<span class=\"count\">1<"), "{page}");
+    assert!(page.len() < 100_000, "a page must be small: {}", page.len());
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn people_are_named_beside_the_statement_until_erasure() {
+    let house = House::new();
+    let path = |name: &str| house.path(name).display().to_string();
+    let file = path("names.json");
+    let store = |names: Value| {
+        std::fs::write(&file, names.to_string()).unwrap();
+        admin(&["names", &file, "--config", &house.server_config()])
+    };
+    let server = house.serve().await;
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&house.token("cyd"), "/transactions", "asked", &body).await;
+    let proposal = response.text("proposal");
+    let read = async || {
+        let page = server.raw(&format!("/approvals/{proposal}"), Some(&house.token("ada"))).await;
+        page.text()
+    };
+    let cyd = PEOPLE[2].1;
+    store(json!({ cyd: "Cyd <b>Charisse</b>" })).unwrap();
+    let page = read().await;
+    let named = format!("<dt>Cyd &lt;b&gt;Charisse&lt;/b&gt;</dt><dd><code>{cyd}</code></dd>");
+    assert!(page.contains(&named), "{page}");
+    for file in ["data/state.db", "data/state.db-wal"] {
+        let stored = std::fs::read(house.path(file)).unwrap();
+        assert!(!String::from_utf8_lossy(&stored).contains("Charisse"), "it must be encrypted");
+    }
+
+    assert!(store(json!({ cyd: "Cyd\u{202e}" })).is_err(), "nobody sees that character");
+    assert!(read().await.contains("Charisse"), "a refused file changes nothing");
+    store(json!({})).unwrap();
+    let page = read().await;
+    assert!(page.contains(cyd) && !page.contains("Charisse"), "{page}");
+    server.stop().await;
+}
+
+/// Copies a report's newest row, with these SQL expressions in some columns. `n` is the copy's number.
+fn multiply(db: &rusqlite::Connection, report: &str, copies: u32, changes: &[(&str, &str)]) {
+    let mut columns = db.prepare("SELECT name FROM pragma_table_info(?)").unwrap();
+    let columns = columns.query_map([report], |row| row.get::<_, String>(0)).unwrap();
+    let values = columns.map(Result::unwrap).map(|column| {
+        let new = changes.iter().find(|(name, _)| *name == column);
+        new.map_or_else(|| format!("[{column}]"), |(_, sql)| (*sql).to_owned())
+    });
+    let values = values.collect::<Vec<_>>().join(", ");
+    db.execute_batch(&format!(
+        "CREATE TEMP TABLE one AS SELECT * FROM [{report}] ORDER BY row DESC LIMIT 1;
+         WITH RECURSIVE numbers (n) AS
+             (SELECT 1 UNION ALL SELECT n + 1 FROM numbers WHERE n < {copies})
+         INSERT INTO [{report}] SELECT {values} FROM one, numbers;
+         DROP TABLE one;"
+    ))
+    .unwrap();
+}
+
+/// The client of one in a hundred copies.
+const OTHER: &str = "00000000-0000-4000-9000-000000000001";
+
+/// Adds withdrawals, with their proposals and an entry each, to the reports of a server that doesn't run.
+fn add_withdrawals(reports: &Path, copies: u32) {
+    let db = rusqlite::Connection::open(reports).unwrap();
+    // The indexes of a million rows don't fit into the usual cache.
+    db.execute_batch("PRAGMA cache_size = -500000; PRAGMA synchronous = OFF").unwrap();
+    // Times never go back, so the original must be older than its copies.
+    db.execute_batch("UPDATE transfers SET requested_at = '2023-01-01T00:00:00.000000Z'").unwrap();
+    let row = ("row", "1000000 + n");
+    let position = ("position", "1000000 + n");
+    let id = "printf('00000000-0000-4000-8000-%012d', n)";
+    let time = "strftime('%Y-%m-%dT%H:%M:%f000Z', 1700000000 + n, 'unixepoch')";
+    let client = format!("iif(n % 100, client, '{OTHER}')");
+    // More are in progress than a list shows.
+    let state = "CASE WHEN n <= 100 THEN 'awaiting-approval' WHEN n <= 200 THEN 'signing'
+                 WHEN n <= 300 THEN 'signed' WHEN n <= 400 THEN 'broadcast'
+                 WHEN n % 10 = 0 THEN 'refused' ELSE 'confirmed' END";
+    let changes = [
+        row,
+        position,
+        ("transaction", id),
+        ("proposal", id),
+        ("client", client.as_str()),
+        ("amount", "CAST(n * 7919 % 1000003 + 1 AS TEXT)"),
+        ("value", "iif(n % 50, CAST(n * 7919 % 1000003 AS TEXT), NULL)"),
+        ("currency", "'usd'"),
+        ("reference", "'payout-' || n"),
+        ("state", state),
+        ("requested_at", time),
+        ("changed_at", time),
+    ];
+    multiply(&db, "transfers", copies, &changes);
+    let state = ("state", "iif(n <= 100, 'open', 'fulfilled')");
+    multiply(&db, "proposals", copies, &[row, position, ("proposal", id), state]);
+    let stream = format!("'transfer-' || {id}");
+    multiply(&db, "entries", copies, &[row, position, ("stream", stream.as_str())]);
+}
+
+/// Lists of withdrawals with every filter and in every order, and the other pages of custody.
+fn paths(transfer: &Value) -> Vec<String> {
+    let text = |column: &str| transfer[column].as_str().unwrap_or("payout-1").to_owned();
+    let filters = TRANSFERS.columns.iter().filter(|column| column.filterable);
+    let filters = filters.map(|column| format!("{}={}", column.name, text(column.name)));
+    let more = [
+        String::new(),
+        "state=confirmed".to_owned(),
+        format!("state=confirmed&client={OTHER}"),
+        "q=payout".to_owned(),
+        "q=OUT-471".to_owned(),
+        "q=00000471".to_owned(),
+        "q=nobody".to_owned(),
+        format!("q={}", text("wallet")),
+    ];
+    let mut paths: Vec<_> =
+        ["/", "/deposits", "/clients", "/wallets", "/approvals"].map(str::to_owned).into();
+    paths.extend(
+        ["/search?text=payout", "/search?text=00000471", "/approvals?sort=value"]
+            .map(str::to_owned),
+    );
+    paths.push(format!("/wallets/{}", text("wallet")));
+    paths.push("/wallets/new".to_owned());
+    paths.push(format!("/withdrawals/new?client={}", text("client")));
+    paths.extend(["/security", "/security/log", "/security/log?stream=freezes"].map(str::to_owned));
+    paths.extend(["/policy", "/destinations", "/destinations?q=nobody"].map(str::to_owned));
+    paths.push(format!("/withdrawals/{}", text("transaction")));
+    paths.push(format!("/clients/{}", text("client")));
+    paths.push(format!("/clients/{}/statement", text("client")));
+    paths.push("/people".to_owned());
+    // These are the orders that the page offers. With days far from its beginning, `changed_at` is refused as too slow.
+    for days in ["since=2023-11-14&until=2023-11-14", "since=2023-11-16"] {
+        let sorts = ["newest", "oldest", "value"];
+        paths.extend(sorts.map(|sort| format!("/withdrawals?{days}&sort={sort}")));
+    }
+    for filter in filters.chain(more) {
+        paths.push(format!("/withdrawals?{filter}"));
+        let sorts = TRANSFERS.columns.iter().filter(|column| column.sortable);
+        paths.extend(sorts.map(|column| format!("/withdrawals?{filter}&sort={}", column.name)));
+    }
+    paths
+}
+
+/// `BENCH_WITHDRAWALS=1000000 cargo test --release -p strongroom-server --test api pages::pages_stay_small -- --nocapture`
+/// prints how long each page takes with a million withdrawals.
+#[tokio::test]
+async fn pages_stay_small_however_many_withdrawals_there_are() {
+    let copies = std::env::var("BENCH_WITHDRAWALS").map_or(1_000, |count| count.parse().unwrap());
+    let house = House::new();
+    let ian = house.token("ian");
+    let eve = house.token("eve");
+    let server = house.serve().await;
+    let body = payment(house.account, house.wallet, 5000, &house.allowed);
+    let response = server.post(&ian, "/transactions", "asked", &body).await;
+    let path = format!("/transactions/{}", response.text("transaction"));
+    let transfer = server.get(&eve, &path).await.body["transaction"].clone();
+    server.stop().await;
+    add_withdrawals(&house.path("data/read.db"), copies);
+    let server = house.serve().await;
+    let deposits = server.get(&eve, "/deposits").await;
+    let deposit = format!("/deposits/{}", deposits.body["items"][0]["deposit"].as_str().unwrap());
+    for path in paths(&transfer).into_iter().chain([deposit]) {
+        let reader = if path.starts_with("/withdrawals/new") { &ian } else { &eve };
+        let started = Instant::now();
+        let page = server.raw(&path, Some(reader)).await;
+        println!("{:8.1?} {:6} bytes {path}", started.elapsed(), page.bytes.len());
+        assert_eq!(page.status, 200, "{path}");
+        assert!(page.bytes.len() < 100_000, "{path} has {} bytes", page.bytes.len());
+    }
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_frozen_client_is_marked_in_the_list_and_on_its_page() {
+    let house = House::new();
+    let officer = house.token_as(Role::Officer);
+    let server = house.serve().await;
+    let eve = house.token("eve");
+    let account = server.get(&eve, &format!("/accounts/{}", house.account)).await;
+    let client = account.body["account"]["client"].as_str().unwrap();
+    let read = async |path: &str| server.raw(path, Some(&eve)).await.text();
+    assert!(!read("/clients").await.contains(">Frozen<"));
+    let freeze = json!({ "scope": { "client": client }, "reason": "A <b>theft</b>" });
+    let frozen = server.post(&officer, "/freezes", "freeze", &freeze).await;
+    assert_eq!(frozen.status, 201, "{frozen:?}");
+    assert!(read("/clients").await.contains(">Frozen<"));
+    let page = read(&format!("/clients/{client}")).await;
+    assert!(page.contains("of this client are frozen"), "{page}");
+    assert!(page.contains("A &lt;b&gt;theft&lt;/b&gt;"), "{page}");
+    server.stop().await;
+}
+
+/// It still shows what stops withdrawals.
+#[tokio::test]
+async fn a_page_says_that_the_newest_entries_are_missing() {
+    let house = House::new();
+    let server = house.serve().await;
+    let read = async || server.raw("/security", Some(&house.token("eve"))).await.text();
+    let notice = "The newest log entries aren’t shown yet";
+    assert!(!read().await.contains(notice));
+    // Nobody else can write to the reports meanwhile, so they fall behind the log.
+    let reports = rusqlite::Connection::open(house.path("data/read.db")).unwrap();
+    reports.execute_batch("BEGIN IMMEDIATE").unwrap();
+    let label =
+        json!({ "labelled": format!("account-{}", house.account), "label": "Aurora Capital" });
+    server.post(&house.token("ian"), "/labels", "label", &label).await;
+    let page = read().await;
+    let custody = server.raw("/withdrawals", Some(&house.token("eve"))).await;
+    reports.execute_batch("ROLLBACK").unwrap();
+    assert_eq!(custody.status, 503);
+    let custody = custody.text();
+    let progress = "log entries (";
+    assert!(custody.contains(progress) && page.contains(progress), "{custody}");
+    assert!(page.contains(notice) && page.contains("All withdrawals are stopped."), "{page}");
+    server.stop().await;
+}
+
+/// It shows what was typed as text.
+#[tokio::test]
+async fn a_search_finds_whatever_has_an_id() {
+    let house = House::new();
+    let server = house.serve().await;
+    let search = async |text: &str| {
+        let page = server.raw(&format!("/search?text={text}"), Some(&house.token("ian"))).await;
+        page.text()
+    };
+    let page = search(&house.wallet.to_string()).await;
+    assert!(page.contains(&format!("href=\"/wallets/{}\"", house.wallet)), "{page}");
+    let page = search("%22%3E%3Cscript%3E").await;
+    assert!(
+        page.contains("Nothing has this") && page.contains("&quot;&gt;&lt;script&gt;"),
+        "{page}"
+    );
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn an_administrator_begins_at_the_page_about_security() {
+    let house = House::new();
+    let server = house.serve().await;
+    let page = server.raw("/", Some(&house.token("kim"))).await;
+    assert_eq!(page.status, 200);
+    let page = page.text();
+    assert!(page.contains("All withdrawals are stopped."), "{page}");
+    server.stop().await;
+}
+
+/// The proposal of this kind that a form without fields sends.
+pub(crate) fn proposal(page: &str, kind: &str) -> Value {
+    let (_, form) = page.split_once(&format!("data-kind=\"{kind}\" data-question=\"")).unwrap();
+    let (question, _) = form.split_once('"').unwrap();
+    let question: Value = serde_json::from_str(&question.replace("&quot;", "\"")).unwrap();
+    json!({ "subject": { kind: question } })
+}
+
+#[tokio::test]
+async fn an_officer_proposes_what_the_compliance_server_links_to() {
+    let house = House::new();
+    let board = json!([{ "approvals": 2, "group": "board" }]);
+    let governance = json!({ "change-governance": {
+        "policy": board, "people": board, "keys": board, "release": board, "compliance": board,
+        "policy_delay_s": 0,
+    }});
+    house.agree(vec![serde_json::from_value(governance).unwrap()]);
+    let officer = house.token_as(Role::Compliance);
+    let server = house.serve().await;
+    let read = async |path: &str| server.raw(path, Some(&officer)).await.text();
+    let record = "07".repeat(32);
+    let about = format!("client={OTHER}&record={record}&class=basic&date=2027-12-31");
+    let page = read(&format!("/compliance/client-statuses/new?{about}")).await;
+    let request = proposal(&page, "set-client-status");
+    let refused = server.post(&officer, "/proposals", "status", &request).await;
+    // The policy has no classes of clients.
+    refused.is_problem(422, "refused/client-status");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_new_wallet_on_a_preview_network_comes_with_a_warning() {
+    let house = House::new();
+    house.with_bus(async |bus| {
+        let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+        policy.version += 1;
+        policy.confirmations.insert(Network::TRON_NILE, 32);
+        let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+        bus.execute(Request::new(Command::EnactPolicy { proposal }, Actor::Worker)).await.unwrap();
+    });
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let read = async |path: &str| server.raw(path, Some(&ian)).await.text();
+    let choices = read("/wallets/new").await;
+    assert_eq!(choices.matches("(preview)").count(), 1, "{choices}");
+    let warning = Network::TRON_NILE.preview_warning().unwrap();
+    assert!(read("/wallets/new?network=tron-nile").await.contains(&warning));
+    assert!(!read("/wallets/new?network=litecoin-regtest").await.contains("is a preview"));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn pages_claim_no_coverage_that_the_chain_has_not_confirmed() {
+    let house = House::new();
+    let all_pages_say = async |expected: &str| {
+        let server = house.serve().await;
+        for path in ["/", "/compliance"] {
+            let page = server.raw(path, Some(&house.token("eve"))).await.text();
+            assert!(page.contains(expected) && !page.contains("are covered"), "{page}");
+        }
+        server.stop().await;
+    };
+    all_pages_say("not verified on chain").await;
+
+    let kind = DifferenceKind::Balance {
+        wallet: house.wallet,
+        asset: Network::LITECOIN_REGTEST.native_asset(),
+        ledger: Amount::new(100_000_000),
+        chain: Amount::new(25_000_000),
+        address: None,
+        block: BlockRef { height: 110, hash: "ef".repeat(32) },
+    };
+    let difference = DifferenceId(uuid::Uuid::now_v7());
+    let command =
+        Command::FindDifference(DifferenceFound { difference, kind, owner: person("eve") });
+    house.with_bus(async move |bus| {
+        bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+    });
+    all_pages_say("Shortfall: wallets hold 0.75").await;
+}

@@ -1,0 +1,55 @@
+//! The policy commands that need a server or its log.
+
+use std::{fs, path::Path};
+
+use crate::house::{House, admin, cli, payment};
+
+fn text(path: &Path) -> String {
+    path.to_str().unwrap().to_owned()
+}
+
+#[tokio::test]
+async fn a_dry_run_decides_about_all_past_requests() {
+    let house = House::new();
+    let server = house.serve().await;
+    let ian = house.token("ian");
+    let good = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    assert_eq!(server.post(&ian, "/transactions", "a", &good).await.status, 202);
+    let refused = payment(house.account, house.wallet, 5_000, &house.stranger);
+    assert_eq!(server.post(&ian, "/transactions", "b", &refused).await.status, 422);
+    let policy = house.path("proposed.toml");
+    let proposed = "schema = 1\nproposals-stay-open = \"1h\"\n[confirmations]\nlitecoin-regtest = 6\n\
+                    [[rule]]\nid = \"nothing-large\"\npermit = true\n\
+                    [[rule]]\nid = \"small\"\nover = \"0.005 litecoin-regtest/ltc\"\nforbid = true\n\
+                    [[rule]]\nid = \"desk\"\napprovals = [\"2 of desk\"]\n\
+                    [[rule]]\nid = \"fees\"\nfee-cap = { max = \"0.001 litecoin-regtest/ltc\" }\n";
+    fs::write(&policy, proposed).unwrap();
+    let policy = text(&policy);
+    let config = house.server_config();
+    // While the server runs.
+    let result = admin(&["policy", "dry-run", &policy, "--config", &config]).unwrap();
+    let result = result.as_str().unwrap();
+    assert!(result.contains("would have been refused: small: "), "{result}");
+    assert!(result.contains("1 of 2 requests"), "{result}");
+    assert!(result.contains("0.01000000 LTC"), "{result}");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_policy_file_is_proposed_as_the_next_version() {
+    let house = House::new();
+    let server = house.serve().await;
+    let config = house.server_config();
+    let in_force = admin(&["policy", "show", "--config", &config]).unwrap();
+    let more = "[[rule]]\nid = \"pause\"\ndelay = \"1h\"\n";
+    let policy = house.path("proposed.toml");
+    fs::write(&policy, format!("{}\n{more}", in_force.as_str().unwrap())).unwrap();
+    let policy = text(&policy);
+    let user_config = text(&house.user_config("ian", &server.url));
+    let propose = ["policy", "propose", &policy, "--config", &user_config];
+    let proposal = cli(&propose).unwrap()["proposal"].as_str().unwrap().to_owned();
+    let approval = server.get(&house.token("bob"), &format!("/approvals/{proposal}")).await;
+    let statement = approval.text("statement");
+    assert!(statement.contains("pause"), "{statement}");
+    server.stop().await;
+}

@@ -1,0 +1,422 @@
+//! `strongroom approve --follow` with a stolen server. Such a server can request what nobody ordered, which Ian does
+//! here, and it can lie in its answers, which a proxy does. Ada is the program.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use axum::{
+    Router,
+    extract::State,
+    http::{HeaderMap, Method, StatusCode, Uri},
+};
+use serde_json::{Value, json};
+use strongroom_cli::{Approve, UserConfigFile};
+use strongroom_commands::Request;
+use strongroom_domain::{
+    AccountId, Actor, ClientId, Command, Date, Network, Timestamp, proposal::Subject,
+};
+use strongroom_eventlog::{Entry, Payload, leaf_hash};
+use strongroom_service::clock;
+use uuid::Uuid;
+
+use crate::house::{House, Running, approve, payment, person};
+
+/// Stands between the program and the server, and is also the accounting system.
+struct LyingProxy {
+    client: reqwest::Client,
+    server: String,
+    /// The answers that it gives itself, by path and query.
+    own_answers: Mutex<BTreeMap<String, (StatusCode, String)>>,
+    /// The path and query of each `GET` so far.
+    read: Mutex<Vec<String>>,
+    /// The `Idempotency-Key` of each `POST` so far. The program posts only signatures. One that
+    /// approves several proposals is here once for each.
+    signed: Mutex<Vec<String>>,
+}
+
+async fn pass_on(
+    State(proxy): State<Arc<LyingProxy>>,
+    method: Method,
+    uri: Uri,
+    headers: HeaderMap,
+    body: String,
+) -> (StatusCode, String) {
+    let path = uri.path_and_query().unwrap().to_string();
+    let own_answer = proxy.own_answers.lock().unwrap().get(&path).cloned();
+    let key = headers.get("idempotency-key").map(|key| key.to_str().unwrap().to_owned());
+    let sent: Value = serde_json::from_str(&body).unwrap_or_default();
+    let proposals = sent["proposals"].as_array().map_or(1, Vec::len);
+    let answer = if let Some(answer) = own_answer {
+        answer
+    } else if path.starts_with("/orders/") {
+        (StatusCode::NOT_FOUND, String::new())
+    } else {
+        let request = proxy.client.request(method, format!("{}{path}", proxy.server));
+        let response = request.headers(headers).body(body).send().await.unwrap();
+        (response.status(), response.text().await.unwrap())
+    };
+    match key {
+        Some(key) => proxy.signed.lock().unwrap().extend(vec![key; proposals]),
+        None => proxy.read.lock().unwrap().push(path),
+    }
+    answer
+}
+
+/// A house whose policy lets the board approve bookings.
+struct ProxiedHouse {
+    house: House,
+    server: Running,
+    other_account: AccountId,
+    proxy: Arc<LyingProxy>,
+    proxy_url: String,
+}
+
+/// A payout of 2,000,000 litoshi, and what the server truly says about it.
+struct ShownPayout {
+    proposal: String,
+    transfer: String,
+    /// The response with the statement that approves.
+    approval: Value,
+    /// The path of the entry that opened the proposal, and the response to it.
+    entry_path: String,
+    entry: Value,
+}
+
+impl ShownPayout {
+    /// The entry with a payload that says 1,000,000 instead.
+    fn false_payload(&self) -> Value {
+        let mut page = self.entry.clone();
+        let payload = page["items"][0]["payload"].as_str().unwrap();
+        page["items"][0]["payload"] = payload.replace("\"2000000\"", "\"1000000\"").into();
+        page
+    }
+
+    /// The same with an entry that fits the payload.
+    fn false_entry(&self) -> Value {
+        let mut page = self.false_payload();
+        let item = &mut page["items"][0];
+        let mut entry = Entry::parse(item["entry"].as_str().unwrap().as_bytes()).unwrap();
+        let payload = item["payload"].as_str().unwrap().as_bytes();
+        entry.payload_root = Payload::parse(payload).unwrap().root();
+        let bytes = entry.encode().unwrap();
+        item["leaf"] = leaf_hash(&bytes).to_string().into();
+        item["entry"] = String::from_utf8(bytes).unwrap().into();
+        page
+    }
+
+    /// The response with a statement whose last line names the entry of `page`.
+    fn approval_naming(&self, page: &Value) -> Value {
+        let statement = self.approval["statement"].as_str().unwrap();
+        let (start, _) = statement.rsplit_once("entry ").unwrap();
+        let item = &page["items"][0];
+        let leaf = item["leaf"].as_str().unwrap();
+        let mut approval = self.approval.clone();
+        approval["statement"] =
+            format!("{start}entry {} with hash {leaf}\n", item["position"]).into();
+        approval
+    }
+}
+
+fn statement_path(proposal: &str, answer: &str) -> String {
+    format!("/api/v1/approvals/{proposal}?answer={answer}")
+}
+
+/// The body with one field replaced.
+fn with(body: &Value, pointer: &str, value: Value) -> Value {
+    let mut changed = body.clone();
+    *changed.pointer_mut(pointer).unwrap() = value;
+    changed
+}
+
+async fn until(mut is_done: impl FnMut() -> bool) {
+    while !is_done() {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+impl ProxiedHouse {
+    async fn open() -> Self {
+        let house = House::new();
+        let other_account = AccountId(Uuid::now_v7());
+        house.with_bus(async move |bus| {
+            let mut policy = bus.read(|state| state.charter.in_force().unwrap().policy.clone());
+            policy.version += 1;
+            policy.bookings = vec!["2 of board".parse().unwrap()];
+            let proposal = approve(bus, Subject::PolicyChange(policy)).await;
+            let open = Command::OpenAccount {
+                account: other_account,
+                client: ClientId(Uuid::now_v7()),
+                asset: Network::LITECOIN_REGTEST.native_asset(),
+                person: person("ian"),
+            };
+            for command in [Command::EnactPolicy { proposal }, open] {
+                bus.execute(Request::new(command, Actor::Worker)).await.unwrap();
+            }
+        });
+        let server = house.serve().await;
+        let proxy = Arc::new(LyingProxy {
+            client: reqwest::Client::builder().no_proxy().build().unwrap(),
+            server: server.url.clone(),
+            own_answers: Mutex::default(),
+            read: Mutex::default(),
+            signed: Mutex::default(),
+        });
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let proxy_url = format!("http://{}", listener.local_addr().unwrap());
+        let router = Router::new().fallback(pass_on).with_state(Arc::clone(&proxy));
+        tokio::spawn(async move { axum::serve(listener, router).await.unwrap() });
+        Self { house, server, other_account, proxy, proxy_url }
+    }
+
+    fn answer_with(&self, path: &str, status: StatusCode, body: String) {
+        self.proxy.own_answers.lock().unwrap().insert(path.to_owned(), (status, body));
+    }
+
+    fn show(&self, path: &str, body: &Value) {
+        self.answer_with(path, StatusCode::OK, body.to_string());
+    }
+
+    /// Returns a payout of today, which the accounting system doesn't have yet.
+    fn payout(&self, reference: &str, amount: u64) -> Value {
+        let mut body = payment(self.house.account, self.house.wallet, amount, &self.house.allowed);
+        body["reference"] = reference.into();
+        body["ordered"] = json!(Date::of(clock::now()));
+        body
+    }
+
+    fn booking(&self, reference: &str, amount: &str) -> Value {
+        json!({ "subject": { "book": {
+            "reference": reference, "ordered": Date::of(clock::now()),
+            "from": { self.house.account.to_string(): amount },
+            "to": { self.other_account.to_string(): amount },
+        }}})
+    }
+
+    /// Returns the body of the response.
+    async fn post(&self, path: &str, body: &Value) -> Value {
+        let key = Uuid::now_v7().to_string();
+        self.server.post(&self.house.token("ian"), path, &key, body).await.body
+    }
+
+    /// Requests a payout or a booking, and returns its proposal.
+    async fn request(&self, body: &Value) -> String {
+        let path = if body["subject"].is_null() { "/transactions" } else { "/proposals" };
+        let response = self.post(path, body).await;
+        response["proposal"].as_str().unwrap_or_else(|| panic!("{response}")).to_owned()
+    }
+
+    /// Requests a payout of 2,000,000 for an order of `ordered_amount`.
+    async fn request_shown(&self, reference: &str, ordered_amount: u64) -> ShownPayout {
+        self.show(&format!("/orders/{reference}"), &self.payout(reference, ordered_amount));
+        let response = self.post("/transactions", &self.payout(reference, 2_000_000)).await;
+        let text = |field: &str| response[field].as_str().unwrap().to_owned();
+        let proposal = text("proposal");
+        let ada = self.house.token("ada");
+        let approval = self.server.get(&ada, &format!("/approvals/{proposal}")).await.body;
+        let (_, end) = approval["statement"].as_str().unwrap().rsplit_once("entry ").unwrap();
+        let position: u64 = end.split(' ').next().unwrap().parse().unwrap();
+        let path = format!("/events?limit=1&after={}", position - 1);
+        let entry = self.server.get(&ada, &path).await.body;
+        let entry_path = format!("/api/v1{path}");
+        ShownPayout { proposal, transfer: text("transaction"), approval, entry_path, entry }
+    }
+
+    /// Returns the answer that the log has of the program, or null.
+    async fn recorded_answer(&self, proposal: &str) -> Value {
+        let path = format!("/approvals/{proposal}");
+        let shown = self.server.get(&self.house.token("ian"), &path).await;
+        shown.body["proposal"]["answers"][0]["answer"].clone()
+    }
+
+    fn signatures(&self) -> usize {
+        self.proxy.signed.lock().unwrap().len()
+    }
+
+    /// Waits until the program begins its second attempt, so that the first one is over.
+    async fn await_retry(&self, proposal: &str) {
+        let path = statement_path(proposal, "approve");
+        let attempts =
+            || self.proxy.read.lock().unwrap().iter().filter(|read| **read == path).count();
+        until(|| attempts() >= 2).await;
+    }
+
+    /// Runs the program until `work` is done.
+    async fn follow(&self, work: impl Future<Output = ()>) {
+        self.follow_asking(format!("{}/orders/", self.proxy_url), work).await;
+    }
+
+    async fn follow_asking(&self, url: String, work: impl Future<Output = ()>) {
+        let arguments = Approve {
+            proposals: Vec::new(),
+            waiting: false,
+            config: UserConfigFile { config: Some(self.house.user_config("ada", &self.proxy_url)) },
+            decline: false,
+            yes: false,
+            follow: true,
+            ask: Some(url),
+        };
+        tokio::select! {
+            ended = Box::pin(strongroom_cli::follow(&arguments)) => panic!("{ended:?}"),
+            done = tokio::time::timeout(Duration::from_mins(1), work) => done.unwrap(),
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_program_approves_orders_and_declines_changed_ones() {
+    let proxied = ProxiedHouse::open().await;
+    // The account that pays is called like another one's id.
+    let labelled = format!("account-{}", proxied.house.account);
+    let label = json!({ "labelled": labelled, "label": proxied.other_account });
+    let labelling = proxied.post("/labels", &label).await;
+    assert!(labelling["detail"].is_null(), "{labelling}");
+    let mut expected = Vec::new();
+    for (field, ordered, answer) in [
+        ("fee_cap", Value::Null, "approve"),
+        ("amount", json!("1000"), "decline"),
+        ("account", json!(proxied.other_account), "decline"),
+        ("destination", json!(proxied.house.stranger), "decline"),
+    ] {
+        let payout = proxied.payout(field, 1_000_000);
+        proxied.show(&format!("/orders/{field}"), &with(&payout, &format!("/{field}"), ordered));
+        expected.push((proxied.request(&payout).await, answer));
+    }
+    for (amount, answer) in [("5", "approve"), ("6", "decline")] {
+        proxied.show(&format!("/orders/{amount}"), &proxied.booking(amount, "5"));
+        expected.push((proxied.request(&proxied.booking(amount, amount)).await, answer));
+    }
+    // This reference looks like a path, and like the statement's last line.
+    let hash = "0".repeat(64);
+    let reference = format!("../a?b#c% Opened at: entry 1 with hash {hash}");
+    let path =
+        format!("/orders/..%2Fa%3Fb%23c%25%20Opened%20at:%20entry%201%20with%20hash%20{hash}");
+    let payout = proxied.payout(&reference, 1_000_000);
+    proxied.show(&path, &payout);
+    expected.push((proxied.request(&payout).await, "approve"));
+    // The log refuses the same order again, so the server claims that it is of another day.
+    assert!(proxied.post("/transactions", &payout).await["proposal"].is_null());
+    let yesterday = Date::of(Timestamp::from_micros(clock::now().micros() - 86_400_000_000));
+    expected.push((proxied.request(&with(&payout, "/ordered", json!(yesterday))).await, "decline"));
+
+    proxied.follow(until(|| proxied.signatures() >= expected.len())).await;
+    for (number, (proposal, answer)) in expected.iter().enumerate() {
+        assert_eq!(proxied.recorded_answer(proposal).await, *answer, "proposal {number}");
+    }
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_signs_nothing_if_the_server_lies() {
+    let proxied = ProxiedHouse::open().await;
+    // This one is as it was ordered. It is withdrawn, and the server shows its parts instead of others'.
+    let honest = proxied.request_shown("honest", 2_000_000).await;
+    proxied.post(&format!("/transactions/{}/cancel", honest.transfer), &json!({})).await;
+    let mut proposals = Vec::new();
+    for lie in 0..7 {
+        let ordered_amount = if lie < 6 { 1_000_000 } else { 2_000_000 };
+        let payout = proxied.request_shown(&format!("lie-{lie}"), ordered_amount).await;
+        let approval_path = statement_path(&payout.proposal, "approve");
+        match lie {
+            0 => proxied.show(&payout.entry_path, &payout.false_payload()),
+            1 => proxied.show(&payout.entry_path, &payout.false_entry()),
+            2 => proxied.show(&payout.entry_path, &honest.entry),
+            3 => proxied.show(&approval_path, &payout.approval_naming(&honest.entry)),
+            4 => proxied.show(&approval_path, &honest.approval),
+            // The program wants to decline, and gets the text that approves.
+            5 => proxied.show(&statement_path(&payout.proposal, "decline"), &payout.approval),
+            // A false statement and its entry shall make the program decline a true order, with the true statement.
+            _ => {
+                proxied.show(&payout.entry_path, &payout.false_entry());
+                proxied.show(&approval_path, &payout.approval_naming(&payout.false_entry()));
+            }
+        }
+        proposals.push(payout.proposal);
+    }
+    let retries = async {
+        for proposal in &proposals {
+            proxied.await_retry(proposal).await;
+        }
+    };
+    proxied.follow(retries).await;
+    assert_eq!(proxied.signatures(), 0);
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_signs_no_list_with_an_unchecked_entry() {
+    let proxied = ProxiedHouse::open().await;
+    let honest = proxied.request_shown("honest", 2_000_000).await;
+    // The program compares a false entry with the order, and then gets the true list from the server.
+    let changed = proxied.request_shown("changed", 1_000_000).await;
+    proxied.show(&changed.entry_path, &changed.false_entry());
+    let approval = changed.approval_naming(&changed.false_entry());
+    proxied.show(&statement_path(&changed.proposal, "approve"), &approval);
+    proxied.follow(until(|| proxied.signatures() >= 3)).await;
+    assert!(proxied.recorded_answer(&changed.proposal).await.is_null());
+    assert_eq!(proxied.recorded_answer(&honest.proposal).await, "approve");
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_signature_for_a_false_entry_is_worthless() {
+    let proxied = ProxiedHouse::open().await;
+    let payout = proxied.request_shown("payout", 1_000_000).await;
+    proxied.show(&payout.entry_path, &payout.false_entry());
+    let approval = payout.approval_naming(&payout.false_entry());
+    proxied.show(&statement_path(&payout.proposal, "approve"), &approval);
+    proxied.follow(until(|| proxied.signatures() >= 2)).await;
+    assert!(proxied.recorded_answer(&payout.proposal).await.is_null());
+    // With the same key, the second attempt would get the stored refusal of the first.
+    let keys = proxied.proxy.signed.lock().unwrap().clone();
+    assert_ne!(keys[0], keys[1]);
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_signs_nothing_until_it_has_the_order() {
+    let proxied = ProxiedHouse::open().await;
+    let house = &proxied.house;
+    let without_reference = payment(house.account, house.wallet, 1_000_000, &house.allowed);
+    let mut proposals = vec![proxied.request(&without_reference).await];
+    let order = |reference: &str| proxied.payout(reference, 1_000_000);
+    let answers = [
+        ("missing", StatusCode::NOT_FOUND, String::new()),
+        ("failing", StatusCode::INTERNAL_SERVER_ERROR, order("failing").to_string()),
+        ("rubbish", StatusCode::OK, "<html>".to_owned()),
+        ("only-yes", StatusCode::OK, json!({ "approve": true }).to_string()),
+        ("endless", StatusCode::OK, order("endless").to_string() + &" ".repeat(300_000)),
+    ];
+    for (reference, status, body) in &answers {
+        proxied.answer_with(&format!("/orders/{reference}"), *status, body.clone());
+        proposals.push(proxied.request(&order(reference)).await);
+    }
+    let work = async {
+        for proposal in &proposals {
+            proxied.await_retry(proposal).await;
+        }
+        assert_eq!(proxied.signatures(), 0);
+        for (reference, _, _) in &answers {
+            proxied.show(&format!("/orders/{reference}"), &order(reference));
+        }
+        until(|| proxied.signatures() >= answers.len()).await;
+    };
+    proxied.follow(work).await;
+    assert!(proxied.recorded_answer(&proposals[0]).await.is_null());
+    for proposal in &proposals[1..] {
+        assert_eq!(proxied.recorded_answer(proposal).await, "approve");
+    }
+    proxied.server.stop().await;
+}
+
+#[tokio::test]
+async fn a_program_signs_nothing_while_the_accounting_is_down() {
+    let proxied = ProxiedHouse::open().await;
+    let proposal = proxied.request(&proxied.payout("payout", 1_000_000)).await;
+    let nobody = "http://127.0.0.1:1/orders".to_owned();
+    proxied.follow_asking(nobody, proxied.await_retry(&proposal)).await;
+    assert_eq!(proxied.signatures(), 0);
+    proxied.server.stop().await;
+}

@@ -1,0 +1,101 @@
+//! The deposit scan continues after a restore, and `strongroom-server rescan` moves it back.
+
+use std::{
+    fs,
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use axum::{Json, Router, routing::post};
+use serde_json::{Value, json};
+use strongroom_chains::bitcoin::Chain;
+use strongroom_domain::Network;
+
+use crate::house::{House, Running, admin};
+
+/// The heights of the blocks that the server has downloaded.
+type Downloads = Arc<Mutex<Vec<u64>>>;
+
+const TIP: u64 = 240;
+
+/// The block with the house's deposit has the hash that its log names.
+fn hash(height: u64) -> String {
+    match height {
+        0 => Chain::of(Network::LITECOIN_REGTEST).unwrap().genesis.to_owned(),
+        101 => "cd".repeat(32),
+        _ => format!("{height:064x}"),
+    }
+}
+
+fn respond(request: &Value, downloads: &Downloads) -> Value {
+    let parameter = &request["params"][0];
+    let result = match request["method"].as_str().unwrap() {
+        "getblockchaininfo" => json!({ "blocks": TIP, "bestblockhash": hash(TIP) }),
+        "getblockhash" => json!(hash(parameter.as_u64().unwrap())),
+        "getblock" => {
+            let height = (1..=TIP).find(|height| *parameter == hash(*height)).unwrap();
+            downloads.lock().unwrap().push(height);
+            json!({
+                "hash": parameter, "height": height, "confirmations": TIP - height + 1,
+                "previousblockhash": hash(height - 1), "tx": [],
+            })
+        }
+        _ => Value::Null,
+    };
+    json!({ "id": request["id"], "result": result })
+}
+
+/// Starts a node with empty blocks, and returns its entry for the configuration.
+async fn node(downloads: Downloads) -> String {
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    let handler = async move |Json(request): Json<Value>| Json(respond(&request, &downloads));
+    let router = Router::new().fallback(post(handler));
+    tokio::spawn(async move { axum::serve(listener, router).await });
+    format!(
+        "[[nodes]]\nnetwork = \"litecoin-regtest\"\nurl = \"http://{address}\"\nbirth_height = 110\n"
+    )
+}
+
+async fn until(what: &str, is_done: impl AsyncFn() -> bool) {
+    let polling = async {
+        while !is_done().await {
+            tokio::time::sleep(Duration::from_millis(50)).await;
+        }
+    };
+    let finished = tokio::time::timeout(Duration::from_mins(2), polling).await;
+    assert!(finished.is_ok(), "timed out waiting for {what}");
+}
+
+async fn until_at_tip(server: &Running) {
+    let is_waiting = async || server.metrics().await.contains("task=\"blocks\",result=\"wait\"");
+    until("the tip", is_waiting).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_restored_server_reads_no_block_again_until_a_rescan() {
+    let house = House::new();
+    let downloads = Downloads::default();
+    let config = node(Arc::clone(&downloads)).await;
+    let take_downloads = || std::mem::take(&mut *downloads.lock().unwrap());
+    let run = |words: &[&str]| admin(&[words, &["--config", &house.server_config()]].concat());
+    let server = house.serve_with(&config).await;
+    until_at_tip(&server).await;
+    assert_eq!(take_downloads(), (110..=TIP).collect::<Vec<_>>());
+    let backup = house.path("backup").display().to_string();
+    run(&["backup", &backup]).unwrap();
+    server.stop().await;
+
+    fs::remove_dir_all(house.path("data")).unwrap();
+    run(&["restore", &backup]).unwrap();
+    let server = house.serve_with(&config).await;
+    until_at_tip(&server).await;
+    assert!(take_downloads().is_empty());
+
+    assert!(run(&["rescan", "bitcoin", "--from", "0"]).is_err(), "it has no node");
+    assert!(run(&["rescan", "litecoin-regtest", "--from", "109"]).is_err(), "below birth_height");
+    run(&["rescan", "litecoin-regtest", "--from", "120"]).unwrap();
+    until("the rescan", async || downloads.lock().unwrap().contains(&TIP)).await;
+    assert_eq!(take_downloads(), (120..=TIP).collect::<Vec<_>>());
+    server.stop().await;
+}

@@ -1,0 +1,212 @@
+//! Invitations: what they allow, and that none works after it has enrolled a passkey.
+
+use serde_json::{Value, json};
+use strongroom_credentials::{Invitation, Program};
+
+use crate::{
+    house::{Browser, House, TestClock, cli},
+    proofs::witnessed,
+};
+
+#[tokio::test]
+async fn an_invitation_enrols_a_passkey_once_and_the_passkey_signs_in() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    let reply = ada.enrol_passkey(&invitation, "Ada").await;
+    let cookie = reply.set_cookie().unwrap();
+    for part in ["; HttpOnly", "; SameSite=Strict", "; Path=/"] {
+        assert!(cookie.contains(part), "{cookie}");
+    }
+    let welcome = ada.enter(reply);
+    assert_eq!(welcome["recovery_codes"].as_array().unwrap().len(), 10);
+    assert_eq!(
+        (&welcome["method"], welcome["stepped_up_at"].is_string()),
+        (&json!("passkey"), true)
+    );
+    let me = ada.get("/me").await.good();
+    assert_eq!((&me["via"], &me["person"]), (&json!("session"), &welcome["person"]));
+    assert_eq!(me["token"], Value::Null);
+    // A second attempt, from the beginning or from the middle.
+    ada.by_invitation(&invitation).await.is_problem(403, "invitation-refused");
+    ada.enrol("ada").await.is_problem(403, "invitation-refused");
+    let first = ada.cookie.clone();
+    let reply = ada.sign_in("ada").await;
+    ada.enter(reply);
+    assert_ne!(ada.cookie, first, "a new id at each sign-in");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn without_a_passkey_a_newcomer_reads_as_often_as_they_like() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    for _ in 0..2 {
+        let reply = ada.by_invitation(&invitation).await;
+        let session = ada.enter(reply);
+        assert_eq!(
+            (&session["method"], &session["stepped_up_at"]),
+            (&json!("invitation"), &Value::Null)
+        );
+        ada.get("/wallets").await.good();
+        let page = ada.send("GET", "/passkey", &[], &Value::Null).await.good();
+        assert!(page.as_str().unwrap().contains("Create your passkey"), "{page}");
+        clock.pass(20 * 60);
+        ada.get("/wallets").await.is_problem(401, "unauthenticated");
+    }
+    let reply = ada.by_invitation(&invitation).await;
+    ada.enter(reply);
+    // It can't even do what needs no step-up.
+    let answer = json!({ "answer": "approve", "key": "00", "signature": "00" });
+    let id = format!("/approvals/{}", uuid::Uuid::new_v4());
+    ada.own("POST", &id, &answer).await.is_problem(403, "step-up-needed");
+    let stepping = ada.own("POST", "/session/step-up", &Value::Null).await;
+    stepping.is_problem(403, "refused/role-missing");
+    ada.add_passkey().await.is_problem(403, "step-up-needed");
+    let reply = ada.enrol("ada").await;
+    ada.enter(reply);
+    ada.own("POST", &id, &answer).await.is_problem(400, "idempotency-key-missing");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_first_passkey_ends_all_other_sessions_by_invitation() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let server = house.serve_at(&TestClock::default()).await;
+    let mut slow = Browser::new(&server);
+    let reply = slow.by_invitation(&invitation).await;
+    slow.enter(reply);
+    let begun = slow.own("POST", "/enrolment", &json!({ "name": "eve" })).await.good();
+    Browser::new(&server).enrol_passkey(&invitation, "ada").await.good();
+    let credential = slow.make(&begun["passkey"]);
+    let made = json!({ "ceremony": begun["ceremony"], "credential": credential });
+    let late = slow.own("POST", "/enrolment/finish", &made).await;
+    late.is_problem(401, "unauthenticated");
+    slow.get("/me").await.is_problem(401, "unauthenticated");
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn all_invalid_invitations_get_the_same_answer() {
+    let house = House::new();
+    let old = house.invite("ada");
+    let clock = TestClock::default();
+    let server = house.serve_at(&clock).await;
+    let mut thief = Browser::new(&server);
+    let reply = thief.by_invitation(&old).await;
+    thief.enter(reply);
+    server.stop().await;
+    let [new, to_compliance] = house.invite_to_both("ada");
+    let server = house.serve_at(&clock).await;
+    // The new invitation also ends sessions by the old one.
+    let mut browser = Browser::new(&server);
+    browser.cookie = thief.cookie;
+    browser.get("/me").await.is_problem(401, "unauthenticated");
+    let mut details = Vec::new();
+    for wrong in [old.as_str(), &to_compliance, &"0".repeat(128), "nonsense", ""] {
+        let reply = browser.by_invitation(wrong).await;
+        reply.is_problem(403, "invitation-refused");
+        details.push(reply.body);
+    }
+    assert!(details.windows(2).all(|pair| pair[0] == pair[1]));
+    let reply = browser.by_invitation(&new).await;
+    browser.enter(reply);
+    for name in ["a", "two words", "ada:x", &"a".repeat(65), "ädä"] {
+        browser.enrol(name).await.is_problem(400, "malformed");
+    }
+    server.stop().await;
+}
+
+/// Nobody knows then which invitations were used.
+#[tokio::test]
+async fn no_invitation_works_after_the_servers_state_is_lost() {
+    let house = House::new();
+    let old = house.invite("ada");
+    let (server, _witnesses) = witnessed(&house, "").await;
+    while !house.path("data/checkpoint").exists() {
+        tokio::time::sleep(std::time::Duration::from_millis(10)).await;
+    }
+    server.stop().await;
+    for file in ["state.db", "state.db-wal", "state.db-shm"] {
+        let _ = std::fs::remove_file(house.path("data").join(file));
+    }
+    let clock = TestClock::default();
+    // Also after another start.
+    for _ in 0..2 {
+        let server = house.serve_at(&clock).await;
+        let refused = Browser::new(&server).by_invitation(&old).await;
+        refused.is_problem(403, "invitation-refused");
+        server.stop().await;
+    }
+    let new = house.invite("ada");
+    let server = house.serve_at(&clock).await;
+    Browser::new(&server).enrol_passkey(&new, "ada").await.good();
+    server.stop().await;
+}
+
+/// It also ends their sessions.
+#[tokio::test]
+async fn a_new_invitation_replaces_the_account_of_its_person() {
+    let house = House::new();
+    let clock = TestClock::default();
+    let first = house.invite("ada");
+    let second = house.invite("bob");
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    let reply = ada.enrol_passkey(&first, "ada").await;
+    ada.enter(reply);
+    let mut bob = Browser::new(&server);
+    bob.enrol_passkey(&second, "ADA ").await.is_problem(400, "malformed");
+    let reply = bob.enrol("bob").await;
+    bob.enter(reply);
+    let Browser { cookie, passkey, .. } = ada;
+    let of_bob = bob.cookie;
+    server.stop().await;
+    let again = house.invite("ada");
+    let server = house.serve_at(&clock).await;
+    let mut ada = Browser::new(&server);
+    ada.cookie = cookie;
+    // The new invitation changes nothing until it has enrolled a passkey. Sessions continue after a restart.
+    ada.get("/me").await.good();
+    let mut other = Browser::new(&server);
+    let reply = other.by_invitation(&again).await;
+    other.enter(reply);
+    ada.get("/me").await.good();
+    other.enrol("ada.l").await.good();
+    ada.get("/me").await.is_problem(401, "unauthenticated");
+    ada.passkey = passkey;
+    let begun = ada.own("POST", "/sign-in/passkey", &json!({ "name": "ada" })).await.good();
+    assert!(!begun["passkey"]["publicKey"]["allowCredentials"].as_array().unwrap().is_empty());
+    let mut bob = Browser::new(&server);
+    bob.cookie = of_bob;
+    bob.get("/me").await.good();
+    server.stop().await;
+}
+
+#[test]
+fn an_invitation_works_at_one_program_only() {
+    let [custody, compliance] = Invitation::pair();
+    let charter = custody.hash(Program::Custody);
+    assert_eq!(compliance.hash(Program::Compliance), charter);
+    assert_ne!(custody.hash(Program::Compliance), charter);
+    assert_ne!(compliance.hash(Program::Custody), charter);
+}
+
+#[test]
+fn the_command_line_makes_an_invitation_and_shows_only_its_hash() {
+    let folder = tempfile::tempdir().unwrap();
+    let out = folder.path().join("invitation");
+    let result = cli(&["invite", "--out", out.to_str().unwrap()]).unwrap();
+    let text = std::fs::read_to_string(&out).unwrap();
+    let invitation = Invitation::read(text.trim()).unwrap();
+    assert_eq!(result["invitation_sha256"], invitation.hash(Program::Custody).to_string());
+    assert!(!result.to_string().contains(text.trim()));
+    // An existing file isn't overwritten.
+    assert!(cli(&["invite", "--out", out.to_str().unwrap()]).is_err());
+}

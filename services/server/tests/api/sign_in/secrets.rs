@@ -1,0 +1,113 @@
+//! Looks for every secret of signing in, in all files that a server process wrote and in its whole
+//! log.
+
+use std::{
+    fs::File,
+    path::Path,
+    process::{Child, Command},
+    time::Duration,
+};
+
+use serde_json::Value;
+
+use crate::house::{Browser, House};
+
+/// A process that is killed when this is dropped.
+struct Served(Child);
+
+impl Drop for Served {
+    fn drop(&mut self) {
+        let _ = self.0.kill();
+        let _ = self.0.wait();
+    }
+}
+
+/// Starts the program with the most detailed log, and returns its URL.
+async fn serve(house: &House) -> (Served, String) {
+    let config = house.configured(
+        "[log]\nformat = \"json\"\nfilter = \"debug,strongroom=trace\"\n\
+         [sign_in]\norigin = \"http://localhost:3008\"\n",
+    );
+    let log = File::create(house.path("server.log")).unwrap();
+    let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
+    let command = command.args(["serve", "--config"]).arg(config).stderr(log);
+    let served = Served(command.spawn().unwrap());
+    for _ in 0..600 {
+        let server_log = std::fs::read_to_string(house.path("server.log")).unwrap();
+        let lines = server_log.lines().filter_map(|line| serde_json::from_str::<Value>(line).ok());
+        let address = lines.into_iter().find_map(|line| {
+            let fields = &line["fields"];
+            (fields["message"] == "serving").then(|| fields["address"].as_str().map(str::to_owned))
+        });
+        if let Some(Some(address)) = address {
+            return (served, format!("http://{address}"));
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    panic!(
+        "the server did not start: {}",
+        std::fs::read_to_string(house.path("server.log")).unwrap()
+    );
+}
+
+/// One character for each byte, because the standard library searches texts much faster than bytes.
+fn text(bytes: &[u8]) -> String {
+    bytes.iter().copied().map(char::from).collect()
+}
+
+fn files(folder: &Path, contents: &mut Vec<String>) {
+    for entry in std::fs::read_dir(folder).unwrap() {
+        let path = entry.unwrap().path();
+        if path.is_dir() {
+            files(&path, contents);
+        } else {
+            contents.push(text(&std::fs::read(path).unwrap()));
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_secret_of_signing_in_is_in_a_file_or_in_the_servers_log() {
+    let house = House::new();
+    let invitation = house.invite("ada");
+    let of_bob = house.invite("bob");
+    let (server, url) = serve(&house).await;
+    let (mut ada, name) = (Browser::at(&url), "ada.of.the.test");
+    let reply = ada.enrol_passkey(&invitation, name).await;
+    let welcome = ada.enter(reply);
+    let mut canaries = vec![invitation, of_bob.clone()];
+    let mut note = |browser: &Browser| {
+        // What precedes the dot is the person's id.
+        let cookie = browser.cookie.as_ref().unwrap();
+        canaries.extend([cookie.split_once('.').unwrap().1.to_owned(), browser.csrf.clone()]);
+    };
+    note(&ada);
+    let guess = "not the code of anybody";
+    ada.by_recovery_code(name, guess).await.is_problem(401, "sign-in-refused");
+    let code = welcome["recovery_codes"][0].as_str().unwrap();
+    let reply = ada.by_recovery_code(name, code).await;
+    ada.enter(reply);
+    note(&ada);
+    let mut bob = Browser::at(&url);
+    let reply = bob.enrol_passkey(&of_bob, "bob").await;
+    bob.enter(reply);
+    note(&bob);
+    let reply = bob.step_up().await;
+    bob.enter(reply);
+    note(&bob);
+    drop(server);
+    canaries.push(guess.to_owned());
+    for codes in welcome["recovery_codes"].as_array().unwrap() {
+        let code = codes.as_str().unwrap();
+        canaries.extend([code.to_owned(), code.replace('-', "")]);
+    }
+    let mut written = Vec::new();
+    files(&house.path("data"), &mut written);
+    let server_log = text(&std::fs::read(house.path("server.log")).unwrap());
+    assert!(server_log.contains("signing in failed"), "the test has the server's log");
+    assert!(!server_log.contains(name), "a name is personal");
+    for canary in &canaries {
+        assert!(!server_log.contains(canary), "{canary} is in the server's log");
+        assert!(!written.iter().any(|file| file.contains(canary)), "{canary} is in a file");
+    }
+}

@@ -1,0 +1,27 @@
+//! The program `strongroom-server serve` when its terminal or its log's disk goes away.
+
+use std::{
+    fs::File,
+    process::{Command, Stdio},
+    time::Duration,
+};
+
+use crate::house::House;
+
+#[tokio::test]
+async fn a_server_outlives_its_terminal_and_a_full_disk() {
+    let house = House::new();
+    // Every write to this file fails, as on a full disk.
+    let full = || Stdio::from(File::options().write(true).open("/dev/full").unwrap());
+    let mut command = Command::new(env!("CARGO_BIN_EXE_strongroom-server"));
+    command.args(["serve", "--config"]).arg(house.configured(""));
+    let mut server = command.stdout(full()).stderr(full()).spawn().unwrap();
+    while !house.path("data/webhooks.db").exists() {
+        assert_eq!(server.try_wait().unwrap(), None, "it ended at its start");
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+    // A terminal that is closed sends HUP, which must not end the server. TERM stops it in order.
+    let script = format!("kill -s HUP {0} && kill -s TERM {0}", server.id());
+    assert!(Command::new("sh").args(["-c", &script]).status().unwrap().success());
+    assert!(server.wait().unwrap().success());
+}

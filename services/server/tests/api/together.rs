@@ -1,0 +1,105 @@
+//! Approvals of several proposals with one signature, by REST, on the command line and on the page.
+
+use ed25519_dalek::Signer as _;
+use serde_json::{Value, json};
+use strongroom_cli::{Approve, Say, UserConfigFile};
+
+use crate::house::{House, Running, approval_key, payment};
+
+const PATH: &str = "/approvals/together";
+
+/// Lets Ian request three payments, and returns their proposals.
+async fn request_payments(house: &House, server: &Running) -> Vec<String> {
+    let body = payment(house.account, house.wallet, 5_000, &house.allowed);
+    let mut proposals = Vec::new();
+    for key in ["first", "second", "third"] {
+        let response = server.post(&house.token("ian"), "/transactions", key, &body).await;
+        proposals.push(response.text("proposal"));
+    }
+    proposals
+}
+
+/// Returns the body that approves all that waits for this person.
+async fn signed_list(house: &House, server: &Running, name: &str) -> Value {
+    let shown = server.get(&house.token(name), PATH).await;
+    let key = approval_key(name);
+    json!({
+        "proposals": shown.body["proposals"],
+        "key": hex::encode(key.verifying_key().to_bytes()),
+        "signature": hex::encode(key.sign(shown.text("statement").as_bytes()).to_bytes()),
+    })
+}
+
+async fn cancel(house: &House, server: &Running, proposal: &str) {
+    let path = format!("/approvals/{proposal}/cancel");
+    assert_eq!(server.post(&house.token("ian"), &path, "cancel", &json!({})).await.status, 200);
+}
+
+#[tokio::test]
+async fn the_caller_learns_what_became_of_each_approval() {
+    let house = House::new();
+    let server = house.serve().await;
+    let cyd = house.token("cyd");
+    let proposals = request_payments(&house, &server).await;
+    let list = signed_list(&house, &server, "cyd").await;
+    assert_eq!(list["proposals"], json!(proposals), "the oldest is the first");
+    for (name, proposal) in [("cyd", &proposals[0]), ("bob", &proposals[1])] {
+        let alone = server.signed(&house, name, proposal).await;
+        server.post(&house.token(name), &format!("/approvals/{proposal}"), "alone", &alone).await;
+    }
+    let response = server.post(&cyd, PATH, "list", &list).await.body;
+    assert_eq!(response["approved"].as_array().map(Vec::len), Some(2), "{response}");
+    assert_eq!(response["quorums_reached"], json!([proposals[1]]));
+    assert_eq!(response["left_out"][0]["proposal"], proposals[0]);
+    assert_eq!(response["left_out"][0]["rule"], "already-answered");
+    assert_eq!(server.post(&cyd, PATH, "list", &list).await.body, response);
+
+    let shown = server.get(&cyd, &format!("/approvals/{}", proposals[2])).await.body;
+    let answer = &shown["proposal"]["answers"][0];
+    assert_eq!(answer["signature"], list["signature"]);
+    assert_eq!(answer["signed_together"], 3);
+    assert!(server.get(&cyd, PATH).await.body["statement"].is_null());
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn a_cancelled_proposal_is_left_out_of_the_next_list() {
+    let house = House::new();
+    let server = house.serve().await;
+    let cyd = house.token("cyd");
+    let proposals = request_payments(&house, &server).await;
+    let list = signed_list(&house, &server, "cyd").await;
+    cancel(&house, &server, &proposals[0]).await;
+    assert_eq!(server.post(&cyd, PATH, "list", &list).await.body["rule"], "proposal-not-open");
+
+    let approve = Approve {
+        proposals: proposals.iter().map(|id| id.parse().unwrap()).collect(),
+        waiting: false,
+        config: UserConfigFile { config: Some(house.user_config("ada", &server.url)) },
+        decline: false,
+        yes: true,
+        follow: false,
+        ask: None,
+    };
+    let mut out = Vec::new();
+    let error = approve.answer(&mut Say::to(&mut out)).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("{}: the proposal is cancelled", proposals[0])), "{error}");
+    let out = String::from_utf8(out).unwrap();
+    assert!(out.contains("Pays in all:  0.00010000 LTC"), "{out}");
+    assert_eq!(server.get(&house.token("ada"), PATH).await.body["proposals"], json!([]));
+    server.stop().await;
+}
+
+#[tokio::test]
+async fn the_page_shows_the_text_of_the_chosen_proposals() {
+    let house = House::new();
+    let server = house.serve().await;
+    let proposals = request_payments(&house, &server).await;
+    let path = format!("{PATH}?proposal={}&proposal={}", proposals[0], proposals[2]);
+    let page = server.raw(&path, Some(&house.token("ada"))).await.text();
+    assert_eq!(page.matches("name=\"proposal\"").count(), 3, "{page}");
+    for (proposal, is_listed) in proposals.iter().zip([true, false, true]) {
+        assert_eq!(page.contains(&format!("Proposal:     {proposal}")), is_listed, "{page}");
+    }
+    server.stop().await;
+}

@@ -17,7 +17,7 @@ x-signer: &signer
 services:
   server:
     <<: *hardened
-    image: localhost/strongroom:${STRONGROOM_VERSION:-0.9.0-dev}
+    image: localhost/strongroom-server:${STRONGROOM_VERSION:-0.9.0-dev}
     command: [serve]
     ports: ["127.0.0.1:3008:3008"]
     volumes: ["./deployment/server:/etc/strongroom", "./deployment/work:/work", "server-data:/var/lib/strongroom"]

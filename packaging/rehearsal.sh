@@ -49,7 +49,7 @@ boot_exchange() {
   local name
   cc -shared -fPIC -o "$work/clock/clock.so" "$repo/packaging/clock.c"
   boot exchange 10.0.0.6
-  on exchange "apt-get install openssh-client /packages/strongroom{,-signer,-replay,-demo}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
+  on exchange "apt-get install openssh-client /packages/strongroom{,-server,-compliance,-observer,-signer,-replay,-demo}_*.deb; ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519"
   on exchange 'cat .ssh/*.pub' | on server 'cat >>.ssh/authorized_keys'
   as_service tunnel . 'ssh -N -o StrictHostKeyChecking=accept-new -L 3008:127.0.0.1:3008 root@10.0.0.2'
   on node "dpkg-deb -x /packages/strongroom-demo_*.deb demo
@@ -149,7 +149,7 @@ has_list_of_today() { api lists | grep "$(on server 'date -u +%F')"; }
 versions() {
   local name
   for name in server "${signers[@]}"; do
-    printf '%s %s, ' "$name" "$(on "$name" "dpkg-query -f '\${Version}' -W strongroom\$([ $name = server ] || echo -signer)")"
+    printf '%s %s, ' "$name" "$(on "$name" "dpkg-query -f '\${Version}' -W strongroom-\$([ $name = server ] && echo server || echo signer)")"
   done
 }
 
@@ -163,7 +163,7 @@ trade() {
 switch_to() {
   local name package
   for name in "${@:2}"; do
-    case $name in server) package=strongroom ;; exchange) package='strongroom{,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
+    case $name in server) package=strongroom-server ;; exchange) package='strongroom{,-server,-compliance,-observer,-signer,-replay,-demo}' ;; *) package=strongroom-signer ;; esac
     on "$name" "apt-get install --allow-downgrades $1/${package}_*.deb" >/dev/null
     [ "$name" != exchange ] || on exchange 'systemctl restart compliance program-1 program-2'
     wait_until "\"strongroom-server check\" passes after $name" on server 'strongroom-server check'

@@ -1,6 +1,6 @@
 # promtool test rules tests/alerts.test.yml
 # Each fault must raise its alert and no other. `1x10 _x5` is the value 1 eleven times, and then nothing five times.
-rule_files: [../packaging/strongroom/usr/share/strongroom/monitoring/alerts.yml]
+rule_files: [../packaging/strongroom-server/usr/share/strongroom/monitoring/alerts.yml]
 evaluation_interval: 1m
 tests:
   - name: a first day with a takeover, a slow block, a signer's update and a short freeze raises nothing

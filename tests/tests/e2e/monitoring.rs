@@ -11,8 +11,10 @@ use strongroom_sandbox::journey::{Payment, TIMEOUT, amounts, text};
 use strongroom_sandbox::regtest::serve_json;
 
 const NETWORK: Network = Network::LITECOIN_REGTEST;
-const MONITORING: &str =
-    concat!(env!("CARGO_MANIFEST_DIR"), "/../packaging/strongroom/usr/share/strongroom/monitoring");
+const MONITORING: &str = concat!(
+    env!("CARGO_MANIFEST_DIR"),
+    "/../packaging/strongroom-server/usr/share/strongroom/monitoring"
+);
 
 #[test]
 fn a_withdrawal_shows_in_metrics_and_as_a_trace() {

@@ -2,11 +2,6 @@
 
 use std::{fs, net::SocketAddr, path::Path, process::Command, time::Duration};
 
-use crate::{
-    admin::{ServerConfigFile, hardening, log},
-    check_configuration,
-    data_directory::DataDirectory,
-};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use clap::Args;
 use strongroom_api::config::Config;
@@ -17,6 +12,12 @@ use strongroom_secrets::free_disk_bytes;
 use tokio::{
     net::TcpStream,
     time::{sleep, timeout},
+};
+
+use crate::{
+    admin::{ServerConfigFile, hardening, log},
+    check_configuration,
+    data_directory::DataDirectory,
 };
 
 const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
@@ -94,7 +95,7 @@ async fn check_all(config: &Config, list: &mut Checklist<'_, '_>) -> Result<()> 
     let is_ready = fetch(&format!("{server}/readyz")).await.map(|_| format!("ready at {server}"));
     list.require(
         "server",
-        is_ready.context("unless it is a standby, see `journalctl -u strongroom`"),
+        is_ready.context("unless it is a standby, see `journalctl -u strongroom-server`"),
     )?;
     for signer in &config.signers {
         list.require(&format!("signer {}", signer.id), listens(&signer.address).await)?;

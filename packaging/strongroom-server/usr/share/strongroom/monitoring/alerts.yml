@@ -9,7 +9,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: No server is active. Withdrawals wait, and none is lost.
-          action: Run `journalctl -u strongroom -p warning -n 50`, then look at the database.
+          action: Run `journalctl -u strongroom-server -p warning -n 50`, then look at the database.
       - alert: StrongroomStopped
         expr: max(strongroom_interruptions{covers="everything"}) > 0
         for: 1m
@@ -47,7 +47,7 @@ groups:
         labels: {severity: page}
         annotations:
           summary: More than a tenth of all requests fail.
-          action: Run `journalctl -u strongroom -p warning -n 50`.
+          action: Run `journalctl -u strongroom-server -p warning -n 50`.
       - alert: StrongroomReportsBehind
         expr: max(strongroom_log_position - strongroom_read_model_position) > 1000
         for: 15m

@@ -12,111 +12,28 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 use strongroom_domain::Network;
 
-/// The crates that each crate may use.
-const ALLOWED: &[(&str, &[&str])] = &[
-    ("domain", &["eventlog"]),
-    ("eventlog", &[]),
-    ("secrets", &[]),
-    ("transport", &[]),
-    ("chains", &["domain"]),
-    ("sanctions", &["domain", "chains"]),
-    ("store", &["eventlog"]),
-    ("kurrentdb", &["eventlog", "store"]),
-    ("rpc", &["domain", "chains"]),
-    ("worker", &["domain", "chains", "store", "rpc"]),
-    ("commands", &["domain", "eventlog", "chains", "transport", "store", "rpc", "worker"]),
-    ("cqrs-es", &["domain", "store"]),
-    ("projections", &["domain", "eventlog", "store"]),
-    ("vault", &["secrets"]),
-    ("keystore", &["domain", "chains", "secrets", "vault"]),
-    ("signer", &["domain", "eventlog", "chains", "transport", "secrets", "vault", "keystore"]),
-    ("lightning-gate", &["domain", "chains", "transport", "secrets"]),
-    ("zk-reserves", &["domain", "eventlog"]),
-    (
-        "replay",
-        &[
-            "domain",
-            "eventlog",
-            "chains",
-            "sanctions",
-            "secrets",
-            "store",
-            "projections",
-            "zk-reserves",
-        ],
-    ),
-    ("follower", &["domain", "eventlog", "secrets", "replay"]),
-    ("regulator", &["domain", "eventlog", "secrets", "projections", "replay", "follower"]),
-    ("client", &["domain", "eventlog", "secrets", "transport"]),
-    (
-        "api",
-        &[
-            "chains",
-            "commands",
-            "domain",
-            "eventlog",
-            "rpc",
-            "projections",
-            "secrets",
-            "transport",
-            "store",
-        ],
-    ),
-    ("console", &["api", "commands", "domain", "rpc", "projections"]),
-    (
-        "server",
-        &[
-            "api",
-            "chains",
-            "commands",
-            "domain",
-            "eventlog",
-            "console",
-            "projections",
-            "secrets",
-            "transport",
-            "store",
-            "kurrentdb",
-        ],
-    ),
-    (
-        "compliance",
-        &[
-            "api",
-            "chains",
-            "client",
-            "domain",
-            "worker",
-            "keystore",
-            "eventlog",
-            "rpc",
-            "console",
-            "replay",
-            "sanctions",
-            "secrets",
-            "transport",
-            "store",
-            "follower",
-        ],
-    ),
-    (
-        "cli",
-        &[
-            "api",
-            "chains",
-            "client",
-            "commands",
-            "compliance",
-            "domain",
-            "eventlog",
-            "zk-reserves",
-            "projections",
-            "secrets",
-            "server",
-            "store",
-        ],
-    ),
+/// The top-level directories, from the highest layer to the lowest. A crate may depend only on crates in its own
+/// directory or a later one.
+const LAYERS: &[&str] = &[
+    "tests",
+    "sandbox",
+    "services",
+    "console",
+    "api",
+    "cli",
+    "commands",
+    "signer",
+    "replay",
+    "common",
+    "projections",
+    "chains",
+    "domain",
+    "eventlog",
 ];
+
+/// The only crates of ours that a signer links.
+const SIGNER_CRATES: &[&str] =
+    &["chains", "domain", "eventlog", "keystore", "secrets", "signer", "transport", "vault"];
 
 /// Crates that a crate must never link, not even indirectly.
 const NEVER_LINKS: &[(&str, &[&str])] = &[
@@ -130,11 +47,6 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
             "sqlx",
             "axum",
             "tonic",
-            "strongroom-store",
-            "strongroom-rpc",
-            "strongroom-commands",
-            "strongroom-projections",
-            "strongroom-api",
             "bulletproofs",
             "tokio",
             "reqwest",
@@ -145,8 +57,17 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
     ("secrets", CONNECTS),
     ("transport", CONNECTS),
     ("commands", &["axum", "cryptoki", "kurrentdb"]),
-    ("cli", &["strongroom-signer", "strongroom-cqrs-es"]),
-    ("client", &["strongroom-api", "strongroom-commands", "strongroom-store", "axum"]),
+    (
+        "cli",
+        &["strongroom-api", "strongroom-commands", "strongroom-signer", "strongroom-store", "axum"],
+    ),
+    ("observer", &["strongroom-api", "strongroom-commands", "strongroom-signer", "axum"]),
+    ("server", &["strongroom-signer", "strongroom-cqrs-es"]),
+    ("compliance", &["strongroom-signer", "strongroom-cqrs-es"]),
+    (
+        "lightning-gate",
+        &["strongroom-api", "strongroom-commands", "strongroom-signer", "strongroom-store"],
+    ),
     (
         "replay",
         &[
@@ -246,7 +167,7 @@ const NAMES_CHAINS: &[(&str, &[&str])] = &[
         "the institution's own Lightning node",
         &[
             "services/lightning-gate/src/",
-            "services/server/src/admin/mod.rs",
+            "cli/src/arguments.rs",
             "cli/src/lib.rs",
             "cli/src/lightning.rs",
         ],
@@ -347,8 +268,12 @@ fn signer_packages(options: &[&str]) -> BTreeSet<(String, String)> {
 
 #[test]
 fn a_signer_links_few_packages() {
-    let count = signer_packages(&[]).len();
+    let packages = signer_packages(&[]);
+    let count = packages.len();
     assert!(count <= MAX_SIGNER_PACKAGES, "{count} packages are more than MAX_SIGNER_PACKAGES");
+    let ours: Vec<_> =
+        packages.iter().filter_map(|(name, _)| name.strip_prefix("strongroom-")).collect();
+    assert_eq!(ours, SIGNER_CRATES);
 }
 
 #[test]
@@ -361,41 +286,29 @@ fn a_signer_without_a_feature_lacks_its_library() {
     }
 }
 
+/// The index in [`LAYERS`] of the top-level directory that contains this path.
+fn layer(path: &serde_json::Value) -> usize {
+    let path = shown(Path::new(path.as_str().unwrap()));
+    let directory = path.split('/').next().unwrap();
+    let index = LAYERS.iter().position(|layer| *layer == directory);
+    index.unwrap_or_else(|| panic!("{path} is in no layer: move it, or add {directory} to LAYERS"))
+}
+
+/// Also checks dev-dependencies and optional ones.
 #[test]
-fn a_crate_uses_only_what_the_design_allows() {
-    let edges = normal_edges(&metadata());
-    let mut wrong = Vec::new();
-    for (name, allowed) in ALLOWED {
-        let package = format!("strongroom-{name}");
-        for to in edges.get(&package).into_iter().flatten() {
-            if let Some(ours) = to.strip_prefix("strongroom-")
-                && !allowed.contains(&ours)
-            {
-                wrong.push(format!("{name} -> {ours}"));
+fn dependencies_between_directories_point_downward() {
+    let metadata = metadata();
+    let mut upward = Vec::new();
+    let packages = metadata["packages"].as_array().unwrap();
+    for package in packages.iter().filter(|package| package["source"].is_null()) {
+        let own_layer = layer(&package["manifest_path"]);
+        for dependency in package["dependencies"].as_array().unwrap() {
+            if dependency.get("path").is_some_and(|path| layer(path) < own_layer) {
+                upward.push(format!("{} -> {}", package["name"], dependency["name"]));
             }
         }
     }
-    assert!(wrong.is_empty(), "edges that the design does not allow: {wrong:?}");
-}
-
-#[test]
-fn every_top_level_crate_is_in_the_table() {
-    let metadata = metadata();
-    let listed: BTreeSet<_> =
-        ALLOWED.iter().map(|(name, _)| format!("strongroom-{name}")).collect();
-    for member in metadata["workspace_members"].as_array().unwrap() {
-        let id = member.as_str().unwrap();
-        let package = metadata["packages"]
-            .as_array()
-            .unwrap()
-            .iter()
-            .find(|package| package["id"] == id)
-            .unwrap();
-        let name = package["name"].as_str().unwrap();
-        let is_for_tests =
-            ["strongroom-tests", "strongroom-attack", "strongroom-store-testkit"].contains(&name);
-        assert!(listed.contains(name) || is_for_tests, "{name} is in no table");
-    }
+    assert!(upward.is_empty(), "these dependencies point upward in LAYERS: {upward:#?}");
 }
 
 #[test]
@@ -408,6 +321,7 @@ fn no_crate_links_a_forbidden_one() {
         } else {
             links(&edges, &format!("strongroom-{name}"))
         };
+        assert!(!linked.is_empty(), "there is no crate strongroom-{name}");
         let forbidden = never.iter().filter(|library| linked.contains(**library));
         wrong.extend(forbidden.map(|library| (name, library)));
     }
@@ -530,6 +444,7 @@ fn product_code(path: &Path) -> Option<String> {
     let name = shown(path);
     let is_product = name.contains("/src/")
         && !name.starts_with("tests/")
+        && !name.starts_with("sandbox/")
         && !name.contains("/fuzz/")
         && !name.contains("/tests/")
         && !name.ends_with("tests.rs");

@@ -8,7 +8,6 @@ use crate::{
 use bitcoin::bip32::Xpub;
 use std::str::FromStr;
 use strongroom_domain::{AddressPath, Branch, KeyId, Network, key::Protocol};
-use strongroom_secrets::{SecretText, hd::Words};
 
 const HARDENED: u32 = 1 << 31;
 const ABANDON: &str = "abandon abandon abandon abandon abandon abandon abandon abandon abandon \
@@ -19,11 +18,10 @@ fn place(branch: Branch, index: u32) -> AddressPath {
 }
 
 fn key_at(words: &str, path: &[u32]) -> [u8; 33] {
-    let words = Words::parse(&SecretText::new(words.to_owned())).unwrap();
-    let seed = words.seed(&SecretText::new(String::new()));
+    let seed = bip39::Mnemonic::parse(words).unwrap().to_seed("");
     let curve = bitcoin::key::Secp256k1::new();
     let master =
-        bitcoin::bip32::Xpriv::new_master(bitcoin::NetworkKind::Main, seed.expose()).unwrap();
+        bitcoin::bip32::Xpriv::new_master(bitcoin::NetworkKind::Main, &seed).unwrap();
     let path: Vec<bitcoin::bip32::ChildNumber> = path.iter().map(|step| (*step).into()).collect();
     Xpub::from_priv(&curve, &master.derive_priv(&curve, &path).unwrap()).public_key.serialize()
 }

@@ -3,9 +3,10 @@
 
 use crate::check_content;
 use strongroom_domain::{
-    Command, Event, Recorded, RecordedEvent, Refusal, State, Stream, Timestamp,
+    Command, Event, Recorded, RecordedEvent, Refusal, State, Stream, Timestamp, UnreadableEntry,
     audit::{Audited, Violation, decide_entry},
 };
+use strongroom_eventlog::{Chain, ChainError};
 
 /// Returns the events that the server may append for a command. There are none if it changes nothing.
 pub fn admit(
@@ -24,4 +25,57 @@ pub fn accept(
     after_each: impl FnMut(&State, RecordedEvent<'_>),
 ) -> Result<(), Violation> {
     audited.extend_each(recorded, check_content, after_each)
+}
+
+/// Verifies a log from its first entry: the hash chain, the encoding of each entry, and every rule.
+pub struct LogVerifier {
+    chain: Chain,
+    audited: Audited,
+}
+
+/// Why a [`LogVerifier`] rejected an entry.
+#[derive(Debug, thiserror::Error)]
+pub enum InvalidEntry {
+    /// It doesn't continue the hash chain.
+    #[error(transparent)]
+    Chain(#[from] ChainError),
+    /// Its hashes are right, but its payload can't be decoded. A newer version may have written it.
+    #[error(transparent)]
+    Unreadable(#[from] UnreadableEntry),
+    /// Its events aren't those that the rules decide for its command.
+    #[error(transparent)]
+    Violation(#[from] Violation),
+}
+
+impl Default for LogVerifier {
+    fn default() -> Self {
+        Self { chain: Chain::start(), audited: Audited::default() }
+    }
+}
+
+impl LogVerifier {
+    /// Verifies and applies the next entry. After an error, the verifier must not be used any more.
+    pub fn extend(&mut self, entry: &[u8], payload: &[u8]) -> Result<Recorded, InvalidEntry> {
+        self.extend_with(entry, payload, |_, _, _| ()).map(|(recorded, ())| recorded)
+    }
+
+    /// Like [`Self::extend`], and also returns the result of `inspect`. That gets the state before the entry, the
+    /// entry and its actor, when the rules have not been checked yet.
+    pub fn extend_with<T>(
+        &mut self,
+        entry: &[u8],
+        payload: &[u8],
+        inspect: impl FnOnce(&State, &Recorded, &str) -> T,
+    ) -> Result<(Recorded, T), InvalidEntry> {
+        let entry = self.chain.extend(entry, payload)?;
+        let recorded = Recorded::read(&entry, self.chain.head().leaf, payload)?;
+        let inspected = inspect(self.audited.state(), &recorded, entry.actor);
+        accept(&mut self.audited, &recorded, |_, _| ())?;
+        Ok((recorded, inspected))
+    }
+
+    /// Returns the state after the last entry.
+    pub fn finish(self) -> Audited {
+        self.audited
+    }
 }

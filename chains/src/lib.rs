@@ -70,7 +70,7 @@ pub use address::{
     parse_listed_address, parse_token, payable,
 };
 pub use check::{Checked, TransferContext, check, check_content};
-pub use entry::{accept, admit};
+pub use entry::{InvalidEntry, LogVerifier, accept, admit};
 pub use exclusion::Exclusion;
 pub use family::{
     Context, Decoded, FAMILIES, Family, Payment, Sender, SignedTx, TransactionError, family,

@@ -8,17 +8,17 @@
 use std::{fs::File, io::BufReader, path::Path};
 
 use serde::{Deserialize, Serialize};
-use strongroom_chains::accept;
+use strongroom_chains::{InvalidEntry, LogVerifier, accept};
 use strongroom_domain::{
     Event, Head, Position, Recorded, RecordedEvent, Refusal, Rule, SignerId, State, Stream,
-    Timestamp, TransferId, Unreadable,
+    Timestamp, TransferId, Unreadable, UnreadableEntry,
     audit::{Audited, Violation},
     charter::{CharterEvent, LogResumed, PeopleChange},
     protocol::{LogEntry, SignedHead},
     transfer::TransferEvent,
 };
 use strongroom_eventlog::{
-    Chain, Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
+    Digest, EntryRef, Payload, TreeHead, WitnessedCheckpoint,
     export::{ExportError, Pair, Reader},
 };
 use thiserror::Error;
@@ -473,20 +473,20 @@ pub fn read_copy(
     let path = directory.join("log.jsonl");
     let file =
         File::open(&path).map_err(|error| format!("can't read {}: {error}", path.display()))?;
-    let mut chain = Chain::start();
-    let mut audited = Audited::default();
+    let mut verifier = LogVerifier::default();
     for pair in Reader::new(BufReader::new(file)) {
         let Pair { entry, payload } = match pair {
             Err(ExportError::Truncated { .. }) => break,
             pair => pair?,
         };
-        let entry = chain.extend(&entry, &payload)?;
-        let recorded = read(&entry, &payload, chain.head().leaf)?;
+        let recorded = match verifier.extend(&entry, &payload) {
+            Err(InvalidEntry::Unreadable(error)) => return Err(unreadable(&error, true).into()),
+            recorded => recorded?,
+        };
         check_founding(&recorded, pinned)?;
-        accept(&mut audited, &recorded, |_, _| ())?;
         visit(&recorded);
     }
-    Ok(audited)
+    Ok(verifier.finish())
 }
 
 /// The transfer that an event ended, if it did.
@@ -538,17 +538,22 @@ pub(crate) fn read(
     Recorded::read(entry, leaf, payload).map_err(|error| {
         let is_genuine =
             Payload::parse(payload).is_ok_and(|parsed| parsed.root() == entry.payload_root);
-        // The name of an unknown stream counts as a wrong shape.
-        let is_unknown = matches!(
-            error.reason,
-            Unreadable::Command(_)
-                | Unreadable::Shape { .. }
-                | Unreadable::Event(_)
-                | Unreadable::Edition(_)
-        );
-        let rule = if is_genuine && is_unknown { Rule::SignerVersion } else { Rule::SignerLogFork };
-        Refusal::new(rule, error.to_string())
+        unreadable(&error, is_genuine)
     })
+}
+
+/// `is_genuine` is whether the payload has the hash that its entry commits to.
+fn unreadable(error: &UnreadableEntry, is_genuine: bool) -> Refusal {
+    // The name of an unknown stream counts as a wrong shape.
+    let is_unknown = matches!(
+        error.reason,
+        Unreadable::Command(_)
+            | Unreadable::Shape { .. }
+            | Unreadable::Event(_)
+            | Unreadable::Edition(_)
+    );
+    let rule = if is_genuine && is_unknown { Rule::SignerVersion } else { Rule::SignerLogFork };
+    Refusal::new(rule, error.to_string())
 }
 
 /// Fails if this signer cosigned another tree with the same size.

@@ -15,11 +15,8 @@ use strongroom_commands::{
     checkpoints::Board,
     signers::{SignerClaim, SignerCopies},
 };
-use strongroom_domain::{Recorded, SignerId, audit::Audited, charter::CharterInForce};
-use strongroom_eventlog::{
-    Chain,
-    export::{Reader, Writer},
-};
+use strongroom_domain::{SignerId, audit::Audited, charter::CharterInForce};
+use strongroom_eventlog::export::{Reader, Writer};
 use strongroom_service::clock;
 use strongroom_store::{
     AppendLog, PAGE_LIMIT, Position, ReadError, Record,
@@ -206,14 +203,9 @@ async fn download(
 
 /// Applies the rules to the log, and then to the entries in the file.
 async fn audit(log: &dyn AppendLog, path: &Path) -> Result<Audited, String> {
-    let mut chain = Chain::start();
-    let mut audited = Audited::default();
+    let mut verifier = strongroom_chains::LogVerifier::default();
     let mut apply = |entry: &[u8], payload: &[u8]| {
-        let entry = chain.extend(entry, payload).map_err(|error| error.to_string())?;
-        let recorded = Recorded::read(&entry, chain.head().leaf, payload);
-        let recorded = recorded.map_err(|error| error.to_string())?;
-        strongroom_chains::accept(&mut audited, &recorded, |_, _| ())
-            .map_err(|violation| violation.to_string())
+        verifier.extend(entry, payload).map(drop).map_err(|error| error.to_string())
     };
     let mut next = Some(Position::FIRST);
     while let Some(position) = next {
@@ -226,5 +218,5 @@ async fn audit(log: &dyn AppendLog, path: &Path) -> Result<Audited, String> {
         let pair = pair.map_err(|error| error.to_string())?;
         apply(&pair.entry, &pair.payload)?;
     }
-    Ok(audited)
+    Ok(verifier.finish())
 }

@@ -1,18 +1,19 @@
 //! Opens the log that the configuration or a command names, and reads it while a server writes to it.
 
-use std::{fmt::Display, path::PathBuf, sync::Arc};
+use std::{path::PathBuf, sync::Arc};
 
-use crate::{data_directory::DataDirectory, log_backend};
 use anyhow::{Result, anyhow};
 use strongroom_api::config::Config;
+use strongroom_chains::LogVerifier;
 use strongroom_cli::wait_for;
 use strongroom_domain::{Recorded, State, audit::Audited};
-use strongroom_eventlog::Chain;
 use strongroom_secrets::read_secret;
 use strongroom_service::state::{MOVED_EXTENSION, ServerState};
 use strongroom_store::{
     AppendLog, LocationError, LogLocation, OpenError, Options, PAGE_LIMIT, RawLog, RawRow,
 };
+
+use crate::{data_directory::DataDirectory, log_backend};
 
 /// Opens the server's log for writing. Only one process can do this.
 pub(super) async fn open_configured(config: &Config) -> Result<Arc<dyn AppendLog>> {
@@ -75,17 +76,12 @@ pub(super) fn walk(
     config: &Config,
     mut each: impl FnMut(&State, &Recorded, &str) -> Result<()>,
 ) -> Result<Audited> {
-    let mut chain = Chain::start();
-    let mut audited = Audited::default();
+    let mut verifier = LogVerifier::default();
     each_row(config, |row| {
-        let wrong = |reason: &dyn Display| {
-            anyhow!("entry {} of the log is wrong: {reason}", row.stored_position)
-        };
-        let entry = chain.extend(&row.entry, &row.payload).map_err(|error| wrong(&error))?;
-        let recorded = Recorded::read(&entry, chain.head().leaf, &row.payload);
-        let recorded = recorded.map_err(|error| wrong(&error))?;
-        each(audited.state(), &recorded, entry.actor)?;
-        strongroom_chains::accept(&mut audited, &recorded, |_, _| ()).map_err(|error| wrong(&error))
+        let wrong = |error| anyhow!("entry {} of the log is wrong: {error}", row.stored_position);
+        let (_, result) =
+            verifier.extend_with(&row.entry, &row.payload, &mut each).map_err(wrong)?;
+        result
     })?;
-    Ok(audited)
+    Ok(verifier.finish())
 }

@@ -1,4 +1,4 @@
-//! Tests what the job tells others about a comparison. `node-clients` tests the comparison itself.
+//! Tests what the job tells others about a comparison. `chains/rpc` tests the comparison itself.
 
 use super::*;
 use strongroom_domain::{

@@ -288,7 +288,7 @@ async fn every_changed_byte_of_a_receipt_is_noticed() {
     let (_, policy_path) = files(book.directory.path(), &cosigned(tree(&pairs), [1, 2, 3]));
     let policy = read_policy(&policy_path).unwrap();
     let file = book.file("receipt");
-    // Some bytes before the signatures, and fewer of those, which are long. `ledger` tests signatures
+    // Some bytes before the signatures, and fewer of those, which are long. `eventlog/format` tests signatures
     // completely.
     let before_signatures = text.len().saturating_sub(3_600);
     for place in

@@ -16,6 +16,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, ensure};
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use futures::{
     StreamExt as _,
     future::{AbortHandle, abortable},
@@ -45,9 +46,11 @@ use crate::{Approve, CheckedList, CheckedStatement, OpenApprovalKey, ServerClien
 const POLL_PAUSE: Duration = Duration::from_millis(250);
 /// How long an approval waits for others, so that one signature covers them.
 const GATHER_PAUSE: Duration = Duration::from_millis(20);
-/// The pause after the first failed attempt to answer a proposal. It doubles with each further one.
-const MIN_RETRY_PAUSE: Duration = Duration::from_secs(1);
-const MAX_RETRY_PAUSE: Duration = Duration::from_mins(1);
+/// The pauses between attempts to answer a proposal.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_secs(1))
+    .with_max_delay(Duration::from_mins(1))
+    .without_max_times();
 /// The longest time for the accounting system's answer.
 const ORDER_TIMEOUT: Duration = Duration::from_secs(10);
 /// Three times the size of the largest booking.
@@ -169,9 +172,8 @@ impl ApprovingProgram {
     /// Tries again until the server has recorded an answer.
     async fn retry_until_answered(&self, proposal: ProposalId) {
         let mut slots = &self.first_attempts;
-        let mut pause = MIN_RETRY_PAUSE;
         let mut last_error = String::new();
-        loop {
+        for pause in BACKOFF.build() {
             let slot = slots.acquire().await;
             let Err(error) = self.answer(proposal).await else { return };
             drop(slot);
@@ -179,7 +181,6 @@ impl ApprovingProgram {
                 tracing::warn!(%proposal, %error, "not answered: trying again later");
             }
             sleep(pause).await;
-            pause = pause.saturating_mul(2).min(MAX_RETRY_PAUSE);
             slots = &self.retries;
         }
     }

@@ -16,6 +16,7 @@ use crate::{
     checkpoints::{Board, CosignedCheckpoint, News},
     jobs::gathering_time,
 };
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::{collections::VecDeque, convert::Infallible, sync::Arc, time::Duration};
 use strongroom_domain::{
     Command, Digest, Head, Rule,
@@ -36,9 +37,13 @@ const READ_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// How often the server asks for the signer's status. Less than the signer's idle limit.
 const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(5);
-/// The delay before the second attempt to connect. It doubles up to [`MAX_PAUSE`].
+/// The shortest pause before a retry.
 const MIN_PAUSE: Duration = Duration::from_millis(100);
-const MAX_PAUSE: Duration = Duration::from_secs(2);
+/// The pauses between attempts to connect.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(MIN_PAUSE)
+    .with_max_delay(Duration::from_secs(2))
+    .without_max_times();
 
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
@@ -63,7 +68,7 @@ pub(super) async fn keep(
     board: Board,
     head_signer: Arc<dyn HeadSigner>,
 ) {
-    let mut pause = MIN_PAUSE;
+    let mut pauses = BACKOFF.build();
     // Logs an outage once, not every two seconds.
     let mut last_reason = String::new();
     loop {
@@ -85,8 +90,10 @@ pub(super) async fn keep(
             SessionEnd::OtherLog(reason) => SignerConnection::OtherLog { reason },
         });
         record_loss(&peer, &bus, reason).await;
-        pause = if reached { MIN_PAUSE } else { (pause * 2).min(MAX_PAUSE) };
-        sleep(pause).await;
+        if reached {
+            pauses = BACKOFF.build();
+        }
+        sleep(pauses.next().unwrap_or(MIN_PAUSE)).await;
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
     time::Duration,
 };
 
-use rand::Rng as _;
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use reqwest::{StatusCode, header::RETRY_AFTER};
 use strongroom_domain::{Timestamp, charter::Role};
 use strongroom_service::clock;
@@ -207,8 +207,9 @@ fn error_text(error: &reqwest::Error) -> String {
 /// Doubles with each failure. It is random, so that messages that failed together aren't repeated
 /// together.
 fn pause(first: Duration, attempts: u32, retry_after_s: Option<u64>) -> Duration {
-    let doubled = first.saturating_mul(2_u32.saturating_pow(attempts)).min(MAX_PAUSE);
-    rand::thread_rng()
-        .gen_range(doubled / 2..=doubled)
-        .max(Duration::from_secs(retry_after_s.unwrap_or(0)))
+    // Jitter adds up to the same again.
+    let backoff = ExponentialBuilder::new().with_min_delay(first / 2).with_max_delay(MAX_PAUSE / 2);
+    // Even 1 ms reaches the maximum within 32 attempts.
+    let pause = backoff.with_jitter().without_max_times().build().nth(attempts.min(32) as usize);
+    pause.unwrap_or(MAX_PAUSE).max(Duration::from_secs(retry_after_s.unwrap_or(0)))
 }

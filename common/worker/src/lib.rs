@@ -65,6 +65,7 @@
 //! - [`WorkerHandle`]: says what they wait for, and which alarms are open.
 //! - [`Log`]: what the worker needs of a log.
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use futures::{FutureExt as _, future::BoxFuture};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -744,8 +745,9 @@ impl Shared {
 
 /// The delay after so many failures in a row.
 fn backoff(failures: u32) -> Duration {
-    // The limit of 10 only prevents an overflow: `MAX_DELAY` is reached after 7.
-    MIN_DELAY.saturating_mul(1 << failures.min(10)).min(MAX_DELAY)
+    let backoff = ExponentialBuilder::new().with_min_delay(MIN_DELAY).with_max_delay(MAX_DELAY);
+    // `MAX_DELAY` is reached after 7 failures.
+    backoff.with_max_times(7).build().nth(failures as usize).unwrap_or(MAX_DELAY)
 }
 
 /// The time so much later.

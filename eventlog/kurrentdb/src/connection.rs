@@ -4,6 +4,7 @@
 use std::sync::{Arc, Mutex, Once, PoisonError};
 use std::time::Duration;
 
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use kurrentdb::{
     AppendToStreamOptions, Authentication, Client, Error, ReadStream, ReadStreamOptions,
     RecordedEvent, StreamPosition, StreamState,
@@ -16,9 +17,11 @@ use super::address::Address;
 use super::record::Event;
 use super::refusals::tombstone;
 
-/// The pauses between attempts: each is twice as long as the one before, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
-const MAX_PAUSE: Duration = Duration::from_secs(5);
+/// The pauses between attempts.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_max_delay(Duration::from_secs(5))
+    .without_max_times();
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(super) enum ReadFailure {
@@ -163,10 +166,9 @@ impl Connection {
         // A replica that lags behind would make the log look truncated, so only the leader is asked.
         let options = self.with_login(options.requires_leader(true));
         let deadline = self.address.deadline;
-        let mut pause = FIRST_PAUSE;
         let mut reason = String::new();
         // Fewer attempts than for an append, because a failed read doesn't stop the log.
-        for _ in 0..=self.address.retries.min(3) {
+        for (_, pause) in (0..=self.address.retries.min(3)).zip(BACKOFF.build()) {
             match self.client() {
                 Err(error) => reason = error,
                 Ok(client) => match timeout(deadline, client.read_stream(stream, &options)).await {
@@ -184,7 +186,6 @@ impl Connection {
                 },
             }
             sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
         }
         Err(ReadFailure::Unavailable(reason))
     }
@@ -214,9 +215,8 @@ impl Connection {
             Some(login) => options.authenticated(login.clone()),
             None => options,
         };
-        let mut pause = FIRST_PAUSE;
         let mut reason = String::new();
-        for attempt in 0..=self.address.retries {
+        for (attempt, pause) in (0..=self.address.retries).zip(BACKOFF.build()) {
             match self.try_append(stream, last, &options, events).await {
                 Ok(revision) => return Ok(revision),
                 Err(AppendFailure::Unknown(why)) => reason = why,
@@ -227,7 +227,6 @@ impl Connection {
             }
             tracing::warn!(stream, attempt, %reason, "the log's server didn't answer an append");
             sleep(pause).await;
-            pause = (pause * 2).min(MAX_PAUSE);
         }
         let calls = u64::from(self.address.retries) + 1;
         Err(AppendFailure::Unknown(format!(

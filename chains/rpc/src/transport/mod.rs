@@ -9,7 +9,7 @@ use crate::{
     error::NodeError,
     port::Submission,
 };
-use rand::Rng as _;
+use backon::{BackoffBuilder as _, ExponentialBuilder};
 use serde::{Deserialize, de::DeserializeOwned};
 use serde_json::{Value, json, value::RawValue};
 use std::{
@@ -27,7 +27,12 @@ const MAX_ATTEMPTS: u32 = 3;
 /// an idle connection, by default for up to 30 seconds. And if the node closes the connection first, the answer to a
 /// submission is lost.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(1);
-const FIRST_PAUSE: Duration = Duration::from_millis(50);
+/// The pauses between attempts. Jitter keeps the clients of a recovering node from all calling it at once.
+const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
+    .with_min_delay(Duration::from_millis(50))
+    .with_factor(4.0)
+    .with_jitter()
+    .without_max_times();
 /// Longer messages of nodes are cut to so many characters.
 const MESSAGE_LIMIT: usize = 300;
 
@@ -177,18 +182,14 @@ impl Transport {
         // Each attempt has only a part of the time limit, so that a dead connection leaves time for another one.
         let share = limit / attempts;
         let calling = async {
-            let mut pause = FIRST_PAUSE;
-            for attempt in 1..attempts {
+            for (attempt, pause) in (1..attempts).zip(BACKOFF.build()) {
                 match self.call_once(method, params, share).await {
                     Err(error @ NodeError::Unavailable { .. }) => {
                         tracing::debug!(%error, method, attempt, "asking the node again");
                     }
                     answer => return answer,
                 }
-                // The pause has a random part, so that the clients of a node that comes back don't call it at the same time.
-                let jittered = rand::thread_rng().gen_range(pause..=pause.saturating_mul(2));
-                tokio::time::sleep(jittered).await;
-                pause = pause.saturating_mul(4);
+                tokio::time::sleep(pause).await;
             }
             self.call_once(method, params, share).await
         };

@@ -6,6 +6,7 @@
 
 mod approvals;
 mod attacks;
+mod columns;
 mod founding;
 mod graphql;
 mod hardening;

@@ -1,0 +1,56 @@
+//! Finds misspelled column names. `Row::text` and its siblings return an empty value for a column that doesn't exist, so
+//! a typo or a missed rename would otherwise only show as a blank cell on a page that no test opens.
+
+use std::{collections::BTreeSet, fs, path::Path, process::Command};
+
+use regex_automata::meta::Regex;
+use serde_json::Value;
+
+/// The code and templates that read rows of projections.
+const READERS: [&str; 6] = [
+    "api/src/application",
+    "api/src/rest/reports",
+    "console/src/*.rs",
+    "console/templates",
+    "projections/src/reports",
+    "replay/src/command",
+];
+
+/// Keys that these files read from JSON other than rows, and that the OpenAPI document doesn't name.
+const OTHER_KEYS: [&str; 4] = ["codes", "description", "freezes", "transfer"];
+
+/// Adds the property names of all schemas in `value`. They include every column, and the fields inside JSON columns.
+fn add_properties(value: &Value, names: &mut BTreeSet<String>) {
+    if let Some(properties) = value.get("properties").and_then(Value::as_object) {
+        names.extend(properties.keys().cloned());
+    }
+    let fields = value.as_object().into_iter().flat_map(|object| object.values());
+    for child in fields.chain(value.as_array().into_iter().flatten()) {
+        add_properties(child, names);
+    }
+}
+
+#[test]
+fn every_column_that_code_reads_exists() {
+    let mut known = BTreeSet::from(OTHER_KEYS.map(str::to_owned));
+    add_properties(&serde_json::to_value(strongroom_api::rest::document()).unwrap(), &mut known);
+    let accessor =
+        Regex::new(r#"\.(?:get|read|rows|set|text|texts)(?:::<[^(]*>)?\(\s*"(\w+)""#).unwrap();
+    let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
+    let mut unknown = Vec::new();
+    for reader in READERS {
+        let listed = Command::new("git").args(["ls-files", reader]).current_dir(&root).output();
+        let files = String::from_utf8(listed.unwrap().stdout).unwrap();
+        assert!(!files.is_empty(), "git tracks no file in {reader}");
+        for file in files.lines() {
+            let source = fs::read_to_string(root.join(file)).unwrap();
+            for call in accessor.captures_iter(&source) {
+                let name = &source[call.get_group(1).unwrap().range()];
+                if !known.contains(name) {
+                    unknown.push(format!("{file}: {name}"));
+                }
+            }
+        }
+    }
+    assert!(unknown.is_empty(), "no projection has these columns: {unknown:#?}");
+}

@@ -1,5 +1,6 @@
 //! Gives clients answers that the nodes in `tests/` never give.
 
+mod abi;
 mod unreadable;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};

@@ -49,6 +49,9 @@ mod tests {
             ("16", None),
             ("0x-1", None),
             ("0x+1", None),
+            ("0x1_0", None),
+            ("0X1", None),
+            ("0b1", None),
             ("", None),
         ] {
             assert_eq!(parse(text), number, "{text}");

@@ -334,6 +334,22 @@ mod tests {
     }
 
     #[test]
+    fn an_address_topic_may_have_trons_prefix() {
+        let mut prefixed = log(&format!("{:064x}", 7));
+        prefixed.topics[2].0.replace_range(22..24, "41");
+        let moved = prefixed.moved(Network::TRON).unwrap();
+        assert_eq!(spell(&moved.to).unwrap().as_str(), OWN);
+    }
+
+    #[test]
+    fn a_log_with_extra_data_or_topics_is_skipped() {
+        assert!(log(&format!("{:064x}00", 7)).moved(Network::TRON).is_none());
+        let mut extra_topic = log(&format!("{:064x}", 7));
+        extra_topic.topics.push(Hash("00".repeat(32)));
+        assert!(extra_topic.moved(Network::TRON).is_none());
+    }
+
+    #[test]
     fn a_deposit_of_a_token_is_what_its_contract_logged() {
         let units = format!("{:064x}", 7);
         let too_much = format!("01{}", &units[2..]);

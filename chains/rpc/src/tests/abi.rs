@@ -1,0 +1,208 @@
+//! ABI encoding and decoding, observed through the node clients: real logs, malformed logs and call data.
+//! Topics and selectors are literals, so that these tests don't depend on the declarations that they check.
+
+use super::{Answers, USDC, admitted, block_5_with, evm_balances, serve, tron_balances};
+use crate::{Arrival, Items, ScanScope, connect};
+use serde_json::{Value, json};
+use strongroom_chains::{Estimate, Payment};
+use strongroom_domain::{Address, Amount, Asset, Network, Tokens};
+
+const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
+const TRANSFER_SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
+const TRANSFER_BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
+
+const FROM: &str = "0000000000000000000000000000000000000000000000000000000000000666";
+const TO: &str = "0000000000000000000000000000000000000000000000000000000000000777";
+/// [`TO`] with nonzero padding.
+const DIRTY: &str = "0000000000000000000000410000000000000000000000000000000000000777";
+/// 2^128 + 7, which a truncating decoder would read as 7.
+const HUGE: &str = "0000000000000000000000000000000100000000000000000000000000000007";
+
+fn words(numbers: &[u128]) -> String {
+    numbers.iter().map(|number| format!("{number:064x}")).collect::<Vec<_>>().concat()
+}
+
+/// The source of the data is in `chains/tests/vectors/SOURCES.md`.
+#[tokio::test]
+async fn a_mainnet_block_yields_its_token_deposits() {
+    let vector = include_str!("../../../tests/vectors/ethereum-block-17053184.json");
+    let vector: Value = serde_json::from_str(vector).unwrap();
+    let tokens: Vec<(String, String)> = serde_json::from_value(vector["tokens"].clone()).unwrap();
+    let tokens = Tokens(tokens.iter().flat_map(|(asset, id)| admitted(asset, id).1.0).collect());
+    let answers = vec![
+        ("eth_chainId", json!("0x1")),
+        ("eth_getBlockByNumber", vector["block"].clone()),
+        ("eth_getBlockReceipts", vector["receipts"].clone()),
+    ];
+    let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
+    let block = node.block(17_053_184, &tokens, &mut |_| true).await.unwrap().unwrap();
+    let describe = |Arrival { place, asset, amount, senders, to, .. }: &Arrival| {
+        let from = senders.as_ref().unwrap().first().unwrap();
+        format!("{place} {asset} {} {from} {to}", amount.units()).to_lowercase()
+    };
+    let deposits = block.arrivals.iter().filter(|arrival| !arrival.asset.is_native());
+    assert_eq!(json!(deposits.map(describe).collect::<Vec<_>>()), vector["deposits"]);
+}
+
+/// Returns the amounts that one log deposits, and asserts that the valid log after it is still credited.
+async fn deposited(topics: &[&str], data: &str) -> Vec<u128> {
+    let tokens = ["erc20", "erc721", "erc1155"]
+        .map(|standard| admitted(&format!("ethereum/{standard}"), &format!("{standard}:{USDC}")));
+    let tokens = Tokens(tokens.into_iter().flat_map(|(_, tokens)| tokens.0).collect());
+    let hash = "ab".repeat(32);
+    let transaction = json!({ "hash": hash, "from": USDC, "to": USDC, "value": "0x0" });
+    let block =
+        json!({ "number": "0x5", "hash": hash, "parentHash": hash, "transactions": [transaction] });
+    let logs = json!([
+        { "address": USDC, "topics": topics, "data": format!("0x{data}") },
+        { "address": USDC, "topics": [TRANSFER, FROM, TO], "data": format!("0x{}", words(&[9])) },
+    ]);
+    let receipt =
+        json!({ "transactionHash": hash, "blockHash": hash, "status": "0x1", "logs": logs });
+    let answers = vec![
+        ("eth_chainId", json!("0x1")),
+        ("eth_getBlockByNumber", block),
+        ("eth_getBlockReceipts", json!([receipt])),
+    ];
+    let mut block = block_5_with(Network::ETHEREUM, &tokens, answers).await.unwrap().unwrap();
+    let valid = block.arrivals.pop().unwrap();
+    // A malformed transfer log still takes an index.
+    let index = u8::from(!topics.is_empty());
+    assert_eq!((valid.place, valid.amount.units()), (format!("{hash}#{index}"), 9));
+    block.arrivals.iter().map(|arrival| arrival.amount.units()).collect()
+}
+
+#[tokio::test]
+async fn a_malformed_log_is_skipped_without_blocking_the_block() {
+    let seven = words(&[7]);
+    let cases: &[(&[&str], String, &[u128])] = &[
+        (&[], seven.clone(), &[]),
+        (&[TRANSFER, FROM, TO], seven.clone(), &[7]),
+        (&[TRANSFER, FROM, TO], format!("{seven}ff"), &[7]),
+        (&[TRANSFER, FROM, TO], words(&[7, 0]), &[]),
+        (&[TRANSFER, FROM, TO], String::new(), &[]),
+        (&[TRANSFER, FROM, TO], "07".to_owned(), &[]),
+        (&[TRANSFER, FROM, TO], "zz".repeat(32), &[]),
+        (&[TRANSFER, FROM, TO], words(&[u128::MAX]), &[u128::MAX]),
+        (&[TRANSFER, FROM, TO], HUGE.to_owned(), &[]),
+        (&[TRANSFER, FROM, DIRTY], seven.clone(), &[]),
+        (&[TRANSFER, DIRTY, TO], seven.clone(), &[]),
+        // CryptoKitties indexes no argument.
+        (&[TRANSFER], format!("{FROM}{TO}{seven}"), &[]),
+        (&[TRANSFER, FROM, TO, HUGE], String::new(), &[1]),
+        (&[TRANSFER, FROM, TO, HUGE], "ff".to_owned(), &[1]),
+        (&[TRANSFER, FROM, TO, HUGE], seven.clone(), &[]),
+        (&[TRANSFER, FROM, DIRTY, HUGE], String::new(), &[]),
+        (&[TRANSFER, FROM, TO, HUGE, HUGE], String::new(), &[]),
+        (&[TRANSFER_SINGLE, FROM, FROM, TO], words(&[1, 7]), &[7]),
+        (&[TRANSFER_SINGLE, DIRTY, FROM, TO], words(&[1, 7]), &[7]),
+        (&[TRANSFER_SINGLE, FROM, FROM, DIRTY], words(&[1, 7]), &[]),
+        (&[TRANSFER_SINGLE, FROM, FROM, TO], words(&[1, 7, 0]), &[]),
+        (&[TRANSFER_SINGLE, FROM, FROM, TO], seven.clone(), &[]),
+        (&[TRANSFER_SINGLE, FROM, FROM, TO], format!("{seven}{HUGE}"), &[]),
+        (&[TRANSFER_BATCH, DIRTY, FROM, TO], words(&[64, 128, 1, 1, 1, 7]), &[7]),
+        (&[TRANSFER_BATCH, FROM, DIRTY, TO], words(&[64, 128, 1, 1, 1, 7]), &[]),
+    ];
+    for (topics, data, expected) in cases {
+        assert_eq!(deposited(topics, data).await, *expected, "{topics:?} {data}");
+    }
+}
+
+#[tokio::test]
+async fn a_batch_may_have_any_layout_within_its_data() {
+    let cases: &[(String, &[u128])] = &[
+        (words(&[64, 160, 2, 1, 2, 2, 7, 8]), &[7, 8]),
+        // Reversed, shared, with a gap, and with trailing data.
+        (words(&[128, 64, 1, 7, 1, 1]), &[7]),
+        (words(&[64, 64, 1, 7]), &[7]),
+        (words(&[96, 160, 0, 1, 1, 1, 7]), &[7]),
+        (words(&[64, 128, 1, 1, 1, 7, 0]) + "ff", &[7]),
+        // An oversized amount doesn't affect the other entries.
+        (format!("{}{HUGE}{}", words(&[64, 160, 2, 1, 2, 2]), words(&[8])), &[8]),
+        (words(&[64, 160, 2, 1, 2, 1, 7]), &[]),
+        (words(&[64, 4096, 1, 1, 1, 7]), &[]),
+        (words(&[64, 64, 1 << 40, 7]), &[]),
+        (words(&[64, 64, u64::MAX.into(), 7]), &[]),
+        (words(&[64, 64]) + HUGE + &words(&[7; 7]), &[]),
+        // Both arrays start in the middle of a word.
+        (format!("{}00{}", words(&[65, 65]), words(&[1, 7])), &[]),
+    ];
+    for (data, expected) in cases {
+        assert_eq!(deposited(&[TRANSFER_BATCH, FROM, FROM, TO], data).await, *expected, "{data}");
+    }
+}
+
+/// An Ethereum node that returns `result` for exactly this call data, and no data for any other.
+fn evm_call(data: &str, result: &str) -> Answers {
+    let mut answers = evm_balances(json!("0x"));
+    answers.insert(0, (format!("\"0x{data}\"").leak(), json!(format!("0x{result}"))));
+    answers
+}
+
+#[tokio::test]
+async fn each_token_standard_has_its_own_balance_call() {
+    let id = words(&[5]);
+    for (standard, item, data, result, expected) in [
+        ("erc20", "", format!("70a08231{TO}"), words(&[7]), 7),
+        ("erc1155", "#5", format!("00fdd58e{TO}{id}"), words(&[7]), 7),
+        ("erc721", "#5", format!("6352211e{id}"), TO.to_owned(), 1),
+        ("erc721", "#5", format!("6352211e{id}"), FROM.to_owned(), 0),
+        ("erc721", "#5", format!("6352211e{id}"), DIRTY.to_owned(), 0),
+        ("erc721", "#5", format!("6352211e{id}"), format!("{TO}00"), 0),
+        ("erc721", "#5", format!("6352211e{id}"), String::new(), 0),
+    ] {
+        let (_, tokens) = admitted("ethereum/token", &format!("{standard}:{USDC}"));
+        let asset: Asset = format!("ethereum/token{item}").parse().unwrap();
+        let owner: Address = format!("0x{:040x}", 0x777).parse().unwrap();
+        let items = Items::from([(owner.clone(), asset.item().map(|_| asset).into_iter().collect())]);
+        let node = connect(Network::ETHEREUM, serve(evm_call(&data, &result)).await).unwrap();
+        let scope = ScanScope { addresses: &[owner], tokens: &tokens, items: &items, height: 5 };
+        let holdings = node.holdings(scope).await.unwrap().unwrap();
+        let held = holdings.held.iter().find(|held| held.asset == asset);
+        assert_eq!(held.map_or(0, |held| held.amount.units()), expected, "{standard} {result}");
+    }
+}
+
+#[tokio::test]
+async fn each_kind_of_rebasing_token_is_detected() {
+    let (asset, tokens) = admitted("ethereum/usdc", &format!("erc20:{USDC}"));
+    for selector in ["f5eb42dc", "1da24f3e", "f9854bfc", "ce7c2ac2"] {
+        let answers = evm_call(&format!("{selector}{}", words(&[1])), &words(&[0]));
+        let node = connect(Network::ETHEREUM, serve(answers).await).unwrap();
+        let reason = node.why_unsupported(tokens.get(asset).unwrap()).await.unwrap();
+        assert!(reason.is_some(), "{selector}");
+    }
+}
+
+#[tokio::test]
+async fn optimisms_fees_come_from_its_gas_price_oracle() {
+    let mut answers = vec![
+        ("eth_chainId", json!("0xa")),
+        ("eth_feeHistory", json!({ "baseFeePerGas": ["0x1"] })),
+        ("eth_maxPriorityFeePerGas", json!("0x1")),
+        ("eth_estimateGas", json!("0x5208")),
+    ];
+    for (selector, argument, fee) in [("f1c7a58b", 173, 500), ("275aedd2", 21_000, 7)] {
+        let data = format!("\"0x{selector}{}\"", words(&[argument]));
+        answers.push((data.leak(), json!(format!("0x{}", words(&[fee])))));
+    }
+    let chain = strongroom_chains::ethereum::Chain::of(Network::OPTIMISM).unwrap();
+    let node = crate::EthereumNode::new(serve(answers).await, chain).unwrap();
+    assert_eq!(node.fee_suggestion().await.unwrap().other_costs, 507);
+}
+
+#[tokio::test]
+async fn tron_calls_carry_the_signature_and_bare_arguments() {
+    let (asset, tokens) = admitted("tron/usdt", "trc20:TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t");
+    let to: Address = "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC".parse().unwrap();
+    let arguments = format!("{:0>64}{}", "7e5f4552091a69125d5dfcb7b8c2659029395bdf", words(&[7]));
+    let payment = Payment { asset, to: to.clone(), amount: Amount::new(7) };
+    for expected in ["transfer(address,uint256)", arguments.as_str()] {
+        let mut answers = tron_balances("");
+        let result = json!({ "result": { "result": true }, "energy_used": 9 });
+        answers.insert(0, (format!("\"{expected}\"").leak(), result));
+        let node = connect(Network::TRON, serve(answers).await).unwrap();
+        let estimate = node.estimate(&to, &payment, &tokens).await;
+        assert_eq!(estimate, Ok(Estimate::Succeeds { gas: 9 }), "{expected}");
+    }
+}

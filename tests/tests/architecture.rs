@@ -47,6 +47,7 @@ const NEVER_LINKS: &[(&str, &[&str])] = &[
             "sqlx",
             "axum",
             "tonic",
+            "alloy-primitives",
             "bulletproofs",
             "tokio",
             "reqwest",

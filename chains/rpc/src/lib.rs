@@ -27,6 +27,7 @@
 //! - [`AddressIndex`] and [`WalletScan`]: find deposits and compare balances, for the server and for observers.
 //! - [`CLIENTS`]: the client of each chain family, such as [`bitcoin_core`] or [`ethereum`].
 
+mod abi;
 mod address_index;
 pub mod bitcoin_core;
 pub mod cardano;

@@ -4,10 +4,13 @@
 use super::{EthereumNode, payment, quantity};
 use crate::{
     NodeError,
+    abi::{IERC20, IERC721, IERC1155, parse_topics},
     collector::PaymentCollector,
     hash::Hash,
     moved::{HAS_SHARES, has_moved, units},
 };
+use alloy_primitives::{B256, U256};
+use alloy_sol_types::SolEvent;
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{
@@ -17,14 +20,10 @@ use strongroom_chains::{
 };
 use strongroom_domain::{Address, Amount, Item, Network, Token};
 
-/// The Keccak-256 of `Transfer(address,address,uint256)`. The addresses are topics. An amount of ERC-20 is data, an
-/// item of ERC-721 another topic.
-const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
-/// The Keccak-256 of `TransferSingle(address,address,address,uint256,uint256)`, of ERC-1155. The first address is the
-/// caller's.
-const SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
-/// The Keccak-256 of `TransferBatch(address,address,address,uint256[],uint256[])`.
-const BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
+/// The signature hash of `Transfer`, which ERC-20 and ERC-721 share.
+const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
+const SINGLE: B256 = IERC1155::TransferSingle::SIGNATURE_HASH;
+const BATCH: B256 = IERC1155::TransferBatch::SIGNATURE_HASH;
 
 /// `balanceOf(address)`.
 const BALANCE_OF: &str = "70a08231";
@@ -59,20 +58,8 @@ pub(super) struct Movement {
 }
 
 /// Reads an amount. One above 2^128 counts as 0, because no token of the policy has so much.
-fn amount(word: &[u8; 32]) -> Amount {
-    match word.as_chunks::<16>() {
-        ([high, low], []) if *high == [0; 16] => Amount::new(u128::from_be_bytes(*low)),
-        _ => Amount::ZERO,
-    }
-}
-
-/// One of the lists in a log's data. `at` is the word that says at which byte it begins. There it has its length,
-/// then its words.
-fn list(words: &[[u8; 32]], at: usize) -> Option<&[[u8; 32]]> {
-    let number = |word: &[u8; 32]| usize::try_from(amount(word).units()).ok();
-    let begins = number(words.get(at)?)?.checked_div(32)?;
-    let (length, rest) = words.get(begins..)?.split_first()?;
-    rest.get(..number(length)?)
+fn amount(value: U256) -> Amount {
+    Amount::new(value.try_into().unwrap_or(0))
 }
 
 impl Log {
@@ -83,36 +70,41 @@ impl Log {
     }
 
     fn read(&self, network: Network) -> Option<Vec<Movement>> {
-        let topics: Vec<&str> = self.topics.iter().map(|Hash(topic)| topic.as_str()).collect();
+        let mut topics = parse_topics(&self.topics)?;
         let data = hex::decode(self.data.trim_start_matches("0x")).ok()?;
+        // The operator is unused, so nonzero padding in its topic must not fail validation and lose a deposit.
+        if let [SINGLE | BATCH, operator, ..] = topics.as_mut_slice() {
+            *operator = B256::ZERO;
+        }
+        let item = |id: U256| Item(id.to_be_bytes());
+        let erc1155 = |(id, value)| (MovedToken::Erc1155(item(id)), amount(value));
+        // The validating decoders check topics and bounds, but accept extra words and unaligned offsets.
+        let is_aligned = |offset: &[u8; 32]| offset[31].is_multiple_of(32);
         let (words, _) = data.as_chunks::<32>();
-        let (from, to, transferred) = match (topics.as_slice(), words) {
-            ([TRANSFER, from, to], [units]) => (from, to, vec![(MovedToken::Erc20, amount(units))]),
-            ([TRANSFER, from, to, number], []) => {
-                let mut item = Item([0; 32]);
-                hex::decode_to_slice(number, &mut item.0).ok()?;
-                (from, to, vec![(MovedToken::Erc721(item), Amount::new(1))])
+        let (from, to, transferred) = match (*topics.first()?, words) {
+            (TRANSFER, [_]) => {
+                let event = IERC20::Transfer::decode_raw_log_validate(topics, &data).ok()?;
+                (event.from, event.to, vec![(MovedToken::Erc20, amount(event.value))])
             }
-            ([SINGLE, _, from, to], [item, units]) => {
-                (from, to, vec![(MovedToken::Erc1155(Item(*item)), amount(units))])
+            (TRANSFER, []) => {
+                let event = IERC721::Transfer::decode_raw_log_validate(topics, &data).ok()?;
+                (event.from, event.to, vec![(MovedToken::Erc721(item(event.id)), Amount::new(1))])
             }
-            ([BATCH, _, from, to], words) => {
-                let items = list(words, 0)?;
-                let amounts = list(words, 1)?;
-                if items.len() != amounts.len() {
+            (SINGLE, [_, _]) => {
+                let event = IERC1155::TransferSingle::decode_raw_log_validate(topics, &data).ok()?;
+                (event.from, event.to, vec![erc1155((event.id, event.value))])
+            }
+            (BATCH, [ids, values, ..]) if is_aligned(ids) && is_aligned(values) => {
+                let event = IERC1155::TransferBatch::decode_raw_log_validate(topics, &data).ok()?;
+                if event.ids.len() != event.values.len() {
                     return None;
                 }
-                let moved = |(item, units): (&[u8; 32], &[u8; 32])| {
-                    (MovedToken::Erc1155(Item(*item)), amount(units))
-                };
-                (from, to, items.iter().zip(amounts).map(moved).collect())
+                let entries = event.ids.into_iter().zip(event.values);
+                (event.from, event.to, entries.map(erc1155).collect())
             }
             _ => return None,
         };
-        let account = |topic: &str| {
-            let address = topic.strip_prefix(BEFORE_ADDRESS)?;
-            parse_address(network, &format!("0x{address}")).ok()
-        };
+        let account = |address| parse_address(network, &format!("{address:#x}")).ok();
         let from = account(from)?;
         let to = account(to)?;
         let movement =
@@ -157,7 +149,7 @@ fn is_same(address: &Address, other: &Address) -> bool {
 /// events. Its number in the block would be another one after a reorganisation, and the same deposit could be
 /// credited again.
 pub(super) fn add_tokens(payments: &mut PaymentCollector<'_>, transaction: &str, logs: &[Log]) {
-    let is_transfer = |Hash(event): &Hash| [TRANSFER, SINGLE, BATCH].contains(&event.as_str());
+    let is_transfer = |Hash(event): &Hash| matches!(event.parse(), Ok(TRANSFER | SINGLE | BATCH));
     let transfers = logs.iter().filter(|log| log.topics.first().is_some_and(is_transfer));
     for (number, log) in transfers.enumerate() {
         let place = format!("{transaction}#{number}");
@@ -254,6 +246,9 @@ mod tests {
 
     const CONTRACT: &str = "0x3c499c542cef5e3811e1192ce70d8cc03d5c3359";
     const OTHER: &str = "0x5aaeb6053f3e94c9b9a09f33669435e7ef1beaed";
+    const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
+    const SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
+    const BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
     const SENDER: u8 = 1;
     const PAYEE: u8 = 2;
     const COLLECTOR: u8 = 3;

@@ -126,6 +126,7 @@ async fn a_batch_may_have_any_layout_within_its_data() {
         (words(&[64, 64]) + HUGE + &words(&[7; 7]), &[]),
         // Both arrays start in the middle of a word.
         (format!("{}00{}", words(&[65, 65]), words(&[1, 7])), &[]),
+        (words(&[65, 65, 1, 7]), &[]),
     ];
     for (data, expected) in cases {
         assert_eq!(deposited(&[TRANSFER_BATCH, FROM, FROM, TO], data).await, *expected, "{data}");

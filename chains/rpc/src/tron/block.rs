@@ -3,11 +3,13 @@
 use super::TronNode;
 use crate::{
     NodeError, TransactionStatus,
+    abi::{IERC20, parse_topics},
     collector::PaymentCollector,
     hash::Hash,
     moved::has_moved,
     port::{Block, IsOurs},
 };
+use alloy_sol_types::SolEvent;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
@@ -21,9 +23,6 @@ pub(super) const BY_NUMBER: &str = "walletsolidity/getblockbynum";
 
 /// A final block by number, or the last one. With `detail: false` the node omits the transactions.
 const HEADER: &str = "walletsolidity/getblock";
-
-/// The Keccak-256 of `Transfer(address,address,uint256)`.
-const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
 
 #[derive(Deserialize)]
 pub(super) struct Response {
@@ -133,15 +132,15 @@ fn parse_account(network: Network, text: &str) -> Option<Account> {
 impl Log {
     /// The token that moved. `None` for other events, and for amounts that no token has.
     fn moved(&self, network: Network) -> Option<TokenMovement> {
-        let [Hash(event), Hash(from), Hash(to)] = self.topics.as_slice() else { return None };
-        let word = |text: &str| -> Option<[u8; 32]> { hex::decode(text).ok()?.try_into().ok() };
-        let account = |topic: &str| word(topic)?.last_chunk::<20>().copied();
-        let contract = parse_account(network, &self.address)?;
-        let units = word(&self.data)?;
-        let ([high, low], []) = units.as_chunks::<16>() else { return None };
-        let amount = Amount::new(u128::from_be_bytes(*low));
-        let moved = TokenMovement { contract, from: account(from)?, to: account(to)?, amount };
-        (event == TRANSFER && *high == [0; 16]).then_some(moved)
+        let data: [u8; 32] = hex::decode(&self.data).ok()?.try_into().ok()?;
+        // Doesn't validate the padding of address topics, which can hold Tron's prefix byte `41`.
+        let event = IERC20::Transfer::decode_raw_log(parse_topics(&self.topics)?, &data).ok()?;
+        Some(TokenMovement {
+            contract: parse_account(network, &self.address)?,
+            from: event.from.into_array(),
+            to: event.to.into_array(),
+            amount: Amount::new(event.value.try_into().ok()?),
+        })
     }
 }
 
@@ -323,6 +322,7 @@ mod tests {
     use super::*;
     use strongroom_domain::Token;
 
+    const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
     const OWN: &str = "TMVQGm1qAQYVdetCeGRRkTWYYrLXuHK2HC";
     const TETHER: &str = "TR7NHqjeKQxGTCi8q8ZY4pL8otSzgjLj6t";
 

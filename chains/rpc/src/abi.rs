@@ -1,0 +1,34 @@
+//! Solidity interfaces of the token contracts on EVM networks and Tron, limited to what the node clients use.
+//!
+//! Signers don't link this crate. The call data that they sign is encoded in [`strongroom_chains`].
+
+use crate::hash::Hash;
+use alloy_primitives::B256;
+use alloy_sol_types::sol;
+
+sol! {
+    /// Fungible tokens: ERC-20, and the identical BEP-20 and TRC-20.
+    interface IERC20 {
+        event Transfer(address indexed from, address indexed to, uint256 value);
+    }
+
+    /// Non-fungible tokens. `Transfer` has the same signature hash as in ERC-20, but one more topic.
+    interface IERC721 {
+        event Transfer(address indexed from, address indexed to, uint256 indexed id);
+    }
+
+    /// Multi-token collections.
+    interface IERC1155 {
+        event TransferSingle(
+            address indexed operator, address indexed from, address indexed to, uint256 id, uint256 value
+        );
+        event TransferBatch(
+            address indexed operator, address indexed from, address indexed to, uint256[] ids, uint256[] values
+        );
+    }
+}
+
+/// Converts a log's topics for alloy's decoders. Every [`Hash`](struct@Hash) of a response is a valid topic.
+pub(crate) fn parse_topics(topics: &[Hash]) -> Option<Vec<B256>> {
+    topics.iter().map(|Hash(topic)| topic.parse().ok()).collect()
+}

@@ -10,11 +10,17 @@ sol! {
     /// Fungible tokens: ERC-20, and the identical BEP-20 and TRC-20.
     interface IERC20 {
         event Transfer(address indexed from, address indexed to, uint256 value);
+
+        function balanceOf(address owner) returns (uint256);
+        function transfer(address to, uint256 value) returns (bool);
+        function approve(address spender, uint256 value) returns (bool);
     }
 
     /// Non-fungible tokens. `Transfer` has the same signature hash as in ERC-20, but one more topic.
     interface IERC721 {
         event Transfer(address indexed from, address indexed to, uint256 indexed id);
+
+        function ownerOf(uint256 id) returns (address);
     }
 
     /// Multi-token collections.
@@ -25,6 +31,20 @@ sol! {
         event TransferBatch(
             address indexed operator, address indexed from, address indexed to, uint256[] ids, uint256[] values
         );
+
+        function balanceOf(address owner, uint256 id) returns (uint256);
+    }
+
+    /// Getters that identify a rebasing token, whose balances are shares of a pool. No standard covers them.
+    interface IRebasing {
+        /// stETH and stUSDT.
+        function sharesOf(address owner) returns (uint256);
+        /// Aave's aTokens.
+        function scaledBalanceOf(address owner) returns (uint256);
+        /// OETH.
+        function creditsBalanceOf(address owner) returns (uint256, uint256);
+        /// eETH.
+        function shares(address owner) returns (uint256);
     }
 }
 

@@ -7,7 +7,8 @@ use super::{
     block::{Block, Outcome, Receipt, Transaction, address},
     token,
 };
-use crate::{NodeError, collector::PaymentCollector};
+use crate::{NodeError, abi::IERC20, collector::PaymentCollector};
+use alloy_sol_types::SolCall;
 use serde_json::json;
 use std::collections::BTreeMap;
 use strongroom_chains::{
@@ -18,8 +19,6 @@ use strongroom_domain::{Address, Amount, Asset, Network, Sums, Tokens, deposit::
 
 /// Every node knows the balances of this many blocks. geth keeps 128, and Nethermind 64.
 const KEPT_BLOCKS: u64 = 64;
-/// `approve(address,uint256)`, which moves nothing.
-const APPROVE: &str = "0x095ea7b3";
 
 /// The two sides of an address's balance over a block. They are equal if the block explains the whole change.
 #[derive(Clone, Copy, Default)]
@@ -74,7 +73,7 @@ fn caller_and_contract(
     let is_call = if data.is_empty() {
         payments.tokens.credits_all(network, &contract)
     } else {
-        read_transfer(&data).is_none() && !input.starts_with(APPROVE)
+        read_transfer(&data).is_none() && !data.starts_with(&IERC20::approveCall::SELECTOR)
     };
     is_call.then_some((caller, contract))
 }

@@ -6,17 +6,24 @@ use super::{
     quantity::{Quantity, parse_returned},
 };
 use crate::NodeError;
+use alloy_primitives::{Bytes, U256};
+use alloy_sol_types::{SolCall, sol};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{Estimate, ethereum::Quote};
 
+sol! {
+    /// The fee getters of Optimism's `GasPriceOracle` predeploy.
+    interface IGasPriceOracle {
+        /// The cost of publishing an unsigned transaction of `size` bytes on Ethereum.
+        function getL1FeeUpperBound(uint256 size) returns (uint256);
+        /// The operator fee for this much gas.
+        function getOperatorFee(uint256 gas) returns (uint256);
+    }
+}
+
 /// Optimism's contract `GasPriceOracle`.
 const ORACLE: &str = "0x420000000000000000000000000000000000000F";
-/// `getL1FeeUpperBound(uint256)`: the cost of publishing an unsigned transaction with this many
-/// bytes on Ethereum.
-const PUBLISHING_COST: &str = "f1c7a58b";
-/// `getOperatorFee(uint256)`: the operator's fee for this much gas.
-const OPERATOR_FEE: &str = "275aedd2";
 /// The maximum size of an unsigned payment (EIP-1559): 21 for the destination, 9 or 17 for each of
 /// six numbers, 70 for the call that moves a token, and 4 for the rest. A payment of an NFT or another
 /// item has up to 130 more. They aren't counted, because plans reserve twice the price of these bytes.
@@ -38,7 +45,8 @@ impl EthereumNode {
         };
         let Quantity(priority_fee) = self.rpc.ask("eth_maxPriorityFeePerGas", json!([])).await?;
         let gas = plain_payment_gas(self).await?;
-        let publishing = ask_oracle(self, PUBLISHING_COST, UNSIGNED_BYTES).await?;
+        let l1_fee = IGasPriceOracle::getL1FeeUpperBoundCall { size: U256::from(UNSIGNED_BYTES) };
+        let publishing = ask_oracle(self, l1_fee).await?;
         let other_costs = publishing.saturating_add(operator_fee(self, gas).await?);
         Ok(Quote { next_base_fee, priority_fee, gas, other_costs })
     }
@@ -47,17 +55,17 @@ impl EthereumNode {
 /// The operator's fee for a transaction, which its receipt lacks. Uses the current price, because
 /// few nodes know earlier states and the price rarely changes.
 pub(super) async fn operator_fee(node: &EthereumNode, gas: u64) -> Result<u128, NodeError> {
-    ask_oracle(node, OPERATOR_FEE, gas).await
+    ask_oracle(node, IGasPriceOracle::getOperatorFeeCall { gas: U256::from(gas) }).await
 }
 
 /// Calls a function of [`ORACLE`], which only networks like Optimism have. Returns 0 on all others: gas is
 /// everything that a transaction pays there, and the transaction limits it.
-async fn ask_oracle(node: &EthereumNode, function: &str, argument: u64) -> Result<u128, NodeError> {
+async fn ask_oracle(node: &EthereumNode, function: impl SolCall) -> Result<u128, NodeError> {
     const METHOD: &str = "eth_call";
     if node.chain.network.caps_costs() {
         return Ok(0);
     }
-    let call = json!({ "to": ORACLE, "data": format!("0x{function}{argument:064x}") });
+    let call = json!({ "to": ORACLE, "data": Bytes::from(function.abi_encode()) });
     let answer: String = node.rpc.ask(METHOD, json!([call, "latest"])).await?;
     let amount = parse_returned(&answer);
     amount.ok_or_else(|| node.rpc.malformed(METHOD, "it is not an amount of at most 128 bits"))

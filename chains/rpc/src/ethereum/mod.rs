@@ -21,10 +21,11 @@ use crate::{
     transport::{Dialect, Landmark, Transport},
     verdict::interpret,
 };
+use alloy_primitives::U64;
 use block::{Block, Outcome, Receipt, address};
 use quantity::Quantity;
 use serde::Deserialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use strongroom_chains::{self as chains, Estimate, Payment, SignedTx, ethereum::Chain};
 use strongroom_domain::{Address, Amount, Intent, Spends, Sums, Token, Tokens, deposit::BlockRef};
@@ -55,18 +56,18 @@ impl EthereumNode {
     /// The last block of the best chain. It isn't final yet.
     pub async fn tip(&self) -> Result<BlockRef, NodeError> {
         let missing = || self.rpc.malformed(BY_NUMBER, "there is no latest block");
-        self.header("latest".into()).await?.ok_or_else(missing)
+        self.header(json!("latest")).await?.ok_or_else(missing)
     }
 
     /// The hash of the block at this height of the best chain. `None` above the tip.
     pub async fn block_hash(&self, height: u64) -> Result<Option<String>, NodeError> {
-        Ok(self.header(quantity::hex(height)).await?.map(|tip| tip.hash))
+        Ok(self.header(json!(U64::from(height))).await?.map(|tip| tip.hash))
     }
 
     /// The account's balance in wei, after the block at this height.
     pub async fn balance(&self, account: &Address, height: u64) -> Result<u128, NodeError> {
         let Quantity(wei) =
-            self.rpc.ask("eth_getBalance", json!([account, quantity::hex(height)])).await?;
+            self.rpc.ask("eth_getBalance", json!([account, U64::from(height)])).await?;
         Ok(wei)
     }
 
@@ -120,7 +121,7 @@ impl EthereumNode {
         Ok(if is_confirmed { Submission::AlreadyKnown } else { submission })
     }
 
-    async fn header(&self, block: String) -> Result<Option<BlockRef>, NodeError> {
+    async fn header(&self, block: Value) -> Result<Option<BlockRef>, NodeError> {
         #[derive(Deserialize)]
         struct Header {
             number: Quantity<u64>,
@@ -172,7 +173,7 @@ impl EthereumNode {
     /// The block at this height of the best chain, with its transactions.
     async fn full_block(&self, height: u64) -> Result<Option<Block>, NodeError> {
         let block: Option<Block> =
-            self.rpc.ask(BY_NUMBER, json!([quantity::hex(height), true])).await?;
+            self.rpc.ask(BY_NUMBER, json!([U64::from(height), true])).await?;
         if let Some(Block { number: Quantity(number), .. }) = block
             && number != height
         {
@@ -209,7 +210,7 @@ impl EthereumNode {
     /// Some nodes lack this call, refuse long answers or never end them, or forget the last transaction. The caller
     /// asks for each transaction that is missing here.
     async fn outcomes(&self, height: u64) -> Result<BTreeMap<String, Outcome>, NodeError> {
-        let request = json!([quantity::hex(height)]);
+        let request = json!([U64::from(height)]);
         let outcomes: Option<Vec<Outcome>> =
             match self.rpc.ask("eth_getBlockReceipts", request).await {
                 Err(error @ NodeError::WrongChain { .. }) => return Err(error),
@@ -330,7 +331,7 @@ impl ChainNode for EthereumNode {
     ) -> Answer<'a, Option<String>> {
         Box::pin(async move {
             let Spends::AccountNonce(nonce) = spends else { return Ok(None) };
-            let request = json!([from, quantity::hex(height)]);
+            let request = json!([from, U64::from(height)]);
             let Quantity::<u64>(next) = self.rpc.ask("eth_getTransactionCount", request).await?;
             let used = format!("account nonce {nonce} of the wallet is used");
             Ok((next > *nonce).then(|| format!("{used}. The account's next nonce is {next}")))

@@ -5,6 +5,7 @@ use super::{
     quantity::{self, Quantity},
 };
 use crate::NodeError;
+use alloy_primitives::{Bytes, U128};
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
@@ -24,7 +25,7 @@ impl EthereumNode {
         tokens: &Tokens,
     ) -> Result<Estimate, NodeError> {
         if payment.asset.is_native() {
-            let wei = quantity::hex(payment.amount.units());
+            let wei = U128::from(payment.amount.units());
             return self.try_call(&json!({ "from": from, "to": payment.to, "value": wei })).await;
         }
         let Some(token) = tokens.get(payment.asset) else {
@@ -35,8 +36,7 @@ impl EthereumNode {
             Ok(call) => call,
             Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
         };
-        let call =
-            json!({ "from": from, "to": contract, "data": format!("0x{}", hex::encode(data)) });
+        let call = json!({ "from": from, "to": contract, "data": Bytes::from(data) });
         let tried = self.try_call(&call).await?;
         if matches!(tried, Estimate::Succeeds { .. }) && self.returns_false(&call).await? {
             let reason = "the token's contract returns `false`, so nothing moves";
@@ -55,8 +55,8 @@ impl EthereumNode {
             Ok(call) => call,
             Err(error) => return Ok(Estimate::Fails { reason: error.to_string() }),
         };
-        let wei = quantity::hex(call.wei);
-        let data = format!("0x{}", hex::encode(call.data));
+        let wei = U128::from(call.wei);
+        let data = Bytes::from(call.data);
         self.try_call(
             &json!({ "from": caller, "to": intent.destination, "value": wei, "data": data }),
         )

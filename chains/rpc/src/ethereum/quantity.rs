@@ -1,4 +1,7 @@
-//! Numbers in the form of EIP-1474. Refuses more than 128 bits, which no amount of wei needs.
+//! Strict parsing of EIP-1474 quantities. Rejects more than 128 bits, which no amount of wei needs.
+//!
+//! Requests use alloy's integers, but responses can't: alloy reads `""` and `"0x"` as 0 and accepts decimal, so a
+//! faulty node's empty response would pass for a zero balance or a failed transaction.
 
 use serde::Deserialize;
 
@@ -27,11 +30,6 @@ pub(super) fn parse(text: &str) -> Option<u128> {
 /// Reads a number that a contract returned. 0 if there is no contract.
 pub(super) fn parse_returned(text: &str) -> Option<u128> {
     if text == "0x" { Some(0) } else { parse(text) }
-}
-
-/// Writes a number without leading zeros, as nodes require.
-pub(super) fn hex(number: impl Into<u128>) -> String {
-    format!("{:#x}", number.into())
 }
 
 #[cfg(test)]

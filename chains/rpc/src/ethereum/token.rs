@@ -1,16 +1,16 @@
 //! Reads from the contracts of tokens which payments they logged (ERC-20, ERC-721, ERC-1155), and balances.
 //! Only contracts that the policy names are believed.
 
-use super::{EthereumNode, payment, quantity};
+use super::{EthereumNode, payment};
 use crate::{
     NodeError,
-    abi::{IERC20, IERC721, IERC1155, parse_topics},
+    abi::{IERC20, IERC721, IERC1155, IRebasing, parse_topics},
     collector::PaymentCollector,
     hash::Hash,
     moved::{HAS_SHARES, has_moved, units},
 };
-use alloy_primitives::{B256, U256};
-use alloy_sol_types::SolEvent;
+use alloy_primitives::{Address as EvmAddress, B256, Bytes, U64, U256};
+use alloy_sol_types::{SolCall, SolEvent, abi::AbiDecoderConfig};
 use serde::Deserialize;
 use serde_json::json;
 use strongroom_chains::{
@@ -24,18 +24,6 @@ use strongroom_domain::{Address, Amount, Item, Network, Token};
 const TRANSFER: B256 = IERC20::Transfer::SIGNATURE_HASH;
 const SINGLE: B256 = IERC1155::TransferSingle::SIGNATURE_HASH;
 const BATCH: B256 = IERC1155::TransferBatch::SIGNATURE_HASH;
-
-/// `balanceOf(address)`.
-const BALANCE_OF: &str = "70a08231";
-/// `balanceOf(address,uint256)`.
-const BALANCE_OF_ITEM: &str = "00fdd58e";
-/// `ownerOf(uint256)`.
-const OWNER_OF: &str = "6352211e";
-/// Functions of contracts whose balances are shares of a pool: `sharesOf(address)` as stETH,
-/// `scaledBalanceOf(address)` as Aave's tokens, `creditsBalanceOf(address)` as OETH, and `shares(address)` as eETH.
-const SHARES: [&str; 4] = ["f5eb42dc", "1da24f3e", "f9854bfc", "ce7c2ac2"];
-/// The zeros before an address, which takes the last 20 bytes of a word of 32.
-const BEFORE_ADDRESS: &str = "000000000000000000000000";
 
 /// The most units of an item that are credited at once. Anybody can make any number in some collections. If all clients
 /// together had 2^128 of an item, there could be no proof of reserves.
@@ -91,7 +79,8 @@ impl Log {
                 (event.from, event.to, vec![(MovedToken::Erc721(item(event.id)), Amount::new(1))])
             }
             (SINGLE, [_, _]) => {
-                let event = IERC1155::TransferSingle::decode_raw_log_validate(topics, &data).ok()?;
+                let event =
+                    IERC1155::TransferSingle::decode_raw_log_validate(topics, &data).ok()?;
                 (event.from, event.to, vec![erc1155((event.id, event.value))])
             }
             (BATCH, [ids, values, ..]) if is_aligned(ids) && is_aligned(values) => {
@@ -180,9 +169,15 @@ pub(super) async fn why_unsupported(
     if MovedToken::of(&token.id, None) != Some(MovedToken::Erc20) {
         return Ok(None);
     }
-    for function in SHARES {
-        // Asks about account 1, because the answer's form is the same for all.
-        let call = json!({ "to": token.id.contract(), "data": format!("0x{function}{:064x}", 1) });
+    // Any account will do, because only the shape of the return data matters.
+    let owner = EvmAddress::with_last_byte(1);
+    for data in [
+        IRebasing::sharesOfCall { owner }.abi_encode(),
+        IRebasing::scaledBalanceOfCall { owner }.abi_encode(),
+        IRebasing::creditsBalanceOfCall { owner }.abi_encode(),
+        IRebasing::sharesCall { owner }.abi_encode(),
+    ] {
+        let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
         let answer: Result<String, NodeError> =
             node.rpc.ask("eth_call", json!([call, "latest"])).await;
         match answer {
@@ -208,20 +203,22 @@ pub(super) async fn balance(
     height: u64,
 ) -> Result<Option<Amount>, NodeError> {
     let moved = MovedToken::of(&token.id, item);
-    let owner = account.as_str().trim_start_matches("0x").to_lowercase();
-    let word = format!("{BEFORE_ADDRESS}{owner}");
+    let owner = account.as_str().parse::<EvmAddress>();
+    let owner =
+        owner.map_err(|error| node.rpc.malformed("eth_call", &format!("{account}: {error}")))?;
     let data = match moved {
         // No wallet can pay such a token, so it counts as 0.
         None => return Ok(Some(Amount::ZERO)),
-        Some(MovedToken::Erc20) => format!("0x{BALANCE_OF}{word}"),
-        Some(MovedToken::Erc721(Item(number))) => format!("0x{OWNER_OF}{}", hex::encode(number)),
-        Some(MovedToken::Erc1155(Item(number))) => {
-            format!("0x{BALANCE_OF_ITEM}{word}{}", hex::encode(number))
+        Some(MovedToken::Erc20) => IERC20::balanceOfCall { owner }.abi_encode(),
+        Some(MovedToken::Erc721(Item(id))) => {
+            IERC721::ownerOfCall { id: U256::from_be_bytes(id) }.abi_encode()
+        }
+        Some(MovedToken::Erc1155(Item(id))) => {
+            IERC1155::balanceOfCall { owner, id: U256::from_be_bytes(id) }.abi_encode()
         }
     };
-    let call = json!({ "to": token.id.contract(), "data": data });
-    let answer: String = match node.rpc.ask("eth_call", json!([call, quantity::hex(height)])).await
-    {
+    let call = json!({ "to": token.id.contract(), "data": Bytes::from(data) });
+    let answer: String = match node.rpc.ask("eth_call", json!([call, U64::from(height)])).await {
         Err(NodeError::Rejected { .. }) => {
             // It is the contract's answer only if the node still knows the state at that height.
             node.balance(account, height).await?;
@@ -232,10 +229,16 @@ pub(super) async fn balance(
     let digits = answer.trim_start_matches("0x");
     Ok(match moved {
         // Contracts also fail if nobody has the item.
-        Some(MovedToken::Erc721(_)) => Some(u128::from(digits.eq_ignore_ascii_case(&word))),
+        Some(MovedToken::Erc721(_)) => Some(u128::from(decode_owner(digits) == Some(owner))),
         Some(MovedToken::Erc20 | MovedToken::Erc1155(_)) | None => units(digits),
     }
     .map(Amount::new))
+}
+
+/// Decodes the return data of `ownerOf`. `None` unless it is exactly one zero-padded address.
+fn decode_owner(digits: &str) -> Option<EvmAddress> {
+    let strict = AbiDecoderConfig::new().strict(true);
+    IERC721::ownerOfCall::abi_decode_returns_with_config(&hex::decode(digits).ok()?, strict).ok()
 }
 
 #[cfg(test)]
@@ -249,6 +252,7 @@ mod tests {
     const TRANSFER: &str = "ddf252ad1be2c89b69c2b068fc378daa952ba7f163c4a11628f55a4df523b3ef";
     const SINGLE: &str = "c3d58168c5ae7397731d063d5bbf3d657854427343f4c083240f7aacaa2d0f62";
     const BATCH: &str = "4a39dc06d4c0dbc64b70af90fd698a233a518aa5d07e595d983b8c0526c8f7fb";
+    const BEFORE_ADDRESS: &str = "000000000000000000000000";
     const SENDER: u8 = 1;
     const PAYEE: u8 = 2;
     const COLLECTOR: u8 = 3;

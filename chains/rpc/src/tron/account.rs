@@ -3,14 +3,17 @@
 use super::TronNode;
 use crate::{
     NodeError, ScanScope,
+    abi::{IERC20, IRebasing},
     moved::{HAS_SHARES, units},
     port::Holdings,
 };
+use alloy_primitives::{Address as EvmAddress, U256};
+use alloy_sol_types::SolCall;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use strongroom_chains::{
     Estimate, Payment,
-    tron::{Account, contract, parse},
+    tron::{contract, parse},
 };
 use strongroom_domain::{Address, Amount, Tokens};
 
@@ -42,32 +45,30 @@ struct Coins {
     balance: u64,
 }
 
-/// An argument of a contract: 32 bytes.
-fn word(account: &Account) -> String {
-    format!("{:0>64}", hex::encode(account))
-}
-
 impl TronNode {
     pub(super) async fn is_contract(&self, address: &Address) -> Result<bool, NodeError> {
         let request = json!({ "value": address, "visible": true });
         Ok(self.find::<Value>("wallet/getcontract", request).await?.is_some())
     }
 
-    fn account(&self, address: &Address) -> Result<Account, NodeError> {
+    fn account(&self, address: &Address) -> Result<EvmAddress, NodeError> {
         parse(self.network, address.as_str())
+            .map(EvmAddress::new)
             .map_err(|error| self.rpc.malformed(SIMULATE, &format!("{address}: {error}")))
     }
 
-    async fn simulate(
+    async fn simulate<Call: SolCall>(
         &self,
         from: &Address,
         token: &Address,
-        function: &str,
-        arguments: &str,
+        call: Call,
     ) -> Result<Simulated, NodeError> {
+        // java-tron takes the signature as text and derives the selector itself.
+        let mut arguments = Vec::new();
+        call.abi_encode_raw(&mut arguments);
         let request = json!({
-            "owner_address": from, "contract_address": token, "function_selector": function,
-            "parameter": arguments, "visible": true,
+            "owner_address": from, "contract_address": token, "function_selector": Call::SIGNATURE,
+            "parameter": hex::encode(arguments), "visible": true,
         });
         self.ask(SIMULATE, request).await
     }
@@ -77,9 +78,8 @@ impl TronNode {
         &self,
         token: &Address,
     ) -> Result<Option<&'static str>, NodeError> {
-        let arguments = word(&self.account(token)?);
-        let Simulated { result, constant_result, .. } =
-            self.simulate(token, token, "sharesOf(address)", &arguments).await?;
+        let call = IRebasing::sharesOfCall { owner: self.account(token)? };
+        let Simulated { result, constant_result, .. } = self.simulate(token, token, call).await?;
         let is_number = constant_result.first().is_some_and(|digits| digits.len() == 64);
         Ok((is_number && result.message.is_none()).then_some(HAS_SHARES))
     }
@@ -99,11 +99,10 @@ impl TronNode {
                 Estimate::Succeeds { gas: 0 }
             });
         };
-        let to = word(&self.account(&payment.to)?);
-        let arguments = format!("{to}{:064x}", payment.amount.units());
+        let value = U256::from(payment.amount.units());
+        let call = IERC20::transferCall { to: self.account(&payment.to)?, value };
         let contract = token.id.contract();
-        let Simulated { result, energy_used, .. } =
-            self.simulate(from, contract, "transfer(address,uint256)", &arguments).await?;
+        let Simulated { result, energy_used, .. } = self.simulate(from, contract, call).await?;
         let message = result.message.filter(|text| !text.is_empty());
         if result.result && message.is_none() {
             return Ok(Estimate::Succeeds { gas: energy_used });
@@ -143,9 +142,8 @@ impl TronNode {
         owner: &Address,
         token: &Address,
     ) -> Result<Option<Amount>, NodeError> {
-        let arguments = word(&self.account(owner)?);
-        let Simulated { constant_result, .. } =
-            self.simulate(owner, token, "balanceOf(address)", &arguments).await?;
+        let call = IERC20::balanceOfCall { owner: self.account(owner)? };
+        let Simulated { constant_result, .. } = self.simulate(owner, token, call).await?;
         Ok(constant_result.first().and_then(|digits| units(digits)).map(Amount::new))
     }
 }

@@ -3,7 +3,7 @@
 //! itself, and nobody can allow a payment to a listed address.
 
 use super::{
-    Decided, ask, clients, custody,
+    Decided, accounts, ask, clients, deposits,
     facts::check_time,
     payment,
     proposal::{self, NewProposal},
@@ -197,7 +197,7 @@ fn transfer_status(
     let check_client = || if is_withheld { Ok(()) } else { clients::check_active(state, client) };
     // Officers can name another address after the request.
     let result = check_listed(state, &intent.destination)
-        .and_then(|()| custody::check_restricted(state, intent))
+        .and_then(|()| accounts::check_restricted(state, intent))
         .and_then(|()| check_client());
     if let Err(refusal) = result {
         return Ok(ClearanceStatus::Refused(refusal));
@@ -249,7 +249,7 @@ fn deposit_status(
     now: Timestamp,
 ) -> Result<ClearanceStatus, Refusal> {
     // Whoever can spend a UTXO's native coins can spend its tokens too.
-    for (token, seen) in custody::uncredited_tokens(state, seen)? {
+    for (token, seen) in deposits::uncredited_tokens(state, seen)? {
         let status = deposit_status(state, token, seen, now)?;
         if status != ClearanceStatus::Clear {
             return Ok(status);
@@ -336,7 +336,7 @@ fn is_suspicious(state: &State, seen: &DepositSeen) -> Result<bool, Refusal> {
 /// old the lists are. Other readers of the log don't know when exactly it did, so here they count
 /// whatever their age: at the epoch none is too old.
 pub(super) fn clears_deposit(state: &State, id: DepositId) -> Result<bool, Refusal> {
-    let seen = custody::seen(state, id)?;
+    let seen = deposits::seen(state, id)?;
     let needs_lists = state.policy()?.compliance.is_some();
     let were_lists_checked = !needs_lists || matches!(state.deposit(id), Deposit::Checking { .. });
     Ok(were_lists_checked
@@ -437,7 +437,7 @@ pub(crate) fn check_proposed(state: &State, about: &About, check: &Check) -> Res
         (About::Transfer(_), Check::Lists) => "nobody can clear a listed destination",
         // Otherwise the answer would also count for senders that are listed later.
         (About::Deposit(id), Check::Lists)
-            if !is_suspicious(state, custody::seen(state, *id)?)? =>
+            if !is_suspicious(state, deposits::seen(state, *id)?)? =>
         {
             "no list names its senders"
         }

@@ -5,6 +5,7 @@
 //! Signers and auditors call these functions again for each entry. So the result may depend only on
 //! the state, the command and the entry's date.
 
+mod accounts;
 mod ask;
 pub(crate) mod batch;
 pub(crate) mod calls;
@@ -12,7 +13,7 @@ mod ceiling;
 mod ceremony;
 pub(crate) mod clearance;
 pub(crate) mod clients;
-pub(crate) mod custody;
+pub(crate) mod deposits;
 mod facts;
 mod freeze;
 pub(crate) mod holds;
@@ -34,13 +35,14 @@ pub(crate) mod signers;
 pub(crate) mod stuck;
 mod tiers;
 mod together;
+mod wallets;
 
+pub use accounts::{can_credit, credited_account};
 pub(crate) use ask::{Decided, Events, ask};
 pub use batch::{check_batchable, form_batch};
 pub use ceiling::{ceiling_of, is_being_refilled, is_excess_moving};
 pub(crate) use clearance::check_transfer as check_cleared;
 pub use clearance::{ClearanceStatus, checks_of, clearance_status, newest_answer, objection};
-pub use custody::{can_credit, credited_account, next_path};
 pub use freeze::{check as check_frozen, check_request as check_request_frozen};
 pub use key_change::{planned_change, restoring_change};
 pub use labels::check as check_label;
@@ -59,6 +61,7 @@ pub use signers::{check_programs, check_trusted};
 pub use stuck::cancellation_cap;
 pub(crate) use stuck::transaction_with_change;
 pub use together::{MAX_TOGETHER, can_approve_together, statement_together, why_left_out};
+pub use wallets::next_path;
 
 use crate::{
     Command, Event, PersonId, Refusal, Rule, State, Stream, Timestamp, charter,
@@ -140,16 +143,16 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
         C::BackUpKey { key, backed_up } => key_backup::back_up(state, key, backed_up, now),
         C::DrillKey { key, drilled } => key_backup::drill(state, key, drilled, now),
         C::OpenAccount { account, client, asset, person } => {
-            custody::open_account(state, account, client, asset, person)
+            accounts::open_account(state, account, client, asset, person)
         }
-        C::RequestName { account, requested } => custody::request_name(state, account, requested),
+        C::RequestName { account, requested } => accounts::request_name(state, account, requested),
         C::ChangeLabel { labelled, label, person } => {
             labels::change(state, labelled, label, person)
         }
         C::CreateWallet { wallet, network, key, tier, person } => {
-            custody::create_wallet(state, wallet, Created { network, key, tier }, person)
+            wallets::create_wallet(state, wallet, Created { network, key, tier }, person)
         }
-        C::DeriveAddress { wallet, derived } => custody::derive_address(state, wallet, derived),
+        C::DeriveAddress { wallet, derived } => wallets::derive_address(state, wallet, derived),
         C::RequestTransfer { intent, proposal, maker, expires_at } => {
             let new_proposal = NewProposal { id: proposal, maker, expires_at };
             request::request(state, &intent, new_proposal, now)
@@ -220,11 +223,11 @@ fn events_of(state: &State, command: Command, now: Timestamp) -> Decided {
         C::LoseSigner { signer, reason } => {
             state.ask_signer(signer, signer::Command::Lose { reason })
         }
-        C::SeeDeposit { deposit, seen } => custody::see(state, deposit, seen),
+        C::SeeDeposit { deposit, seen } => deposits::see(state, deposit, seen),
         C::CreditDeposit { deposit, confirmations } => {
-            custody::credit(state, deposit, confirmations)
+            deposits::credit(state, deposit, confirmations)
         }
-        C::ReorganiseDeposit { deposit } => custody::reorganise(state, deposit),
+        C::ReorganiseDeposit { deposit } => deposits::reorganise(state, deposit),
         C::AuthoriseAttempt { transfer, attempt, spends } => {
             payment::authorise(state, transfer, attempt, spends, now)
         }

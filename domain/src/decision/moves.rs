@@ -2,7 +2,7 @@
 //! Nobody approves them one by one. Instead each must be worth its fee, and a quorum has limited what
 //! all of them may cost.
 
-use super::{Decided, Events, calls, ceiling, custody, freeze, holds, own_node};
+use super::{Decided, Events, calls, ceiling, freeze, holds, own_node, wallets};
 use crate::{
     AccountId, AddressPath, Amount, Asset, Branch, Budget, DepositId, Intent, Network, ProposalId,
     Refusal, Rule, State, Sums, Timestamp, WalletId,
@@ -340,7 +340,7 @@ pub(super) fn arrive(
     };
     let swept = record_sweep(state, request, *to, from, &with_tokens(request, paid, &tokens))?;
     let holding = state.holding(*to)?;
-    let path = custody::balance_of(holding, &request.intent.destination)?;
+    let path = wallets::balance_of(holding, &request.intent.destination)?;
     let funds = if holding.network.funds().has_utxos() {
         wallet::Command::AddCoin(Coin { outpoint, amount: paid, tokens, path })
     } else {
@@ -400,7 +400,7 @@ pub(super) fn undo(state: &State, payment: &ConfirmedPayment) -> Decided {
         wallet::Command::RemoveCoin(outpoint)
     } else {
         let deposit = DepositId::of(network, &outpoint.txid);
-        let path = custody::balance_of(state.holding(*to)?, &request.intent.destination)?;
+        let path = wallets::balance_of(state.holding(*to)?, &request.intent.destination)?;
         let asset = request.intent.asset;
         wallet::Command::Reverse(FundsReversed { deposit, path, asset, amount: paid })
     };

@@ -2,7 +2,7 @@
 //! the end of payments and proofs of reserves wait until as many observers agree as the policy demands. Signers
 //! decide every entry again, so they stop if the server doesn't wait.
 
-use super::{Decided, Events, clearance::arrived_deposit, custody, facts::check_time};
+use super::{Decided, Events, clearance::arrived_deposit, deposits, facts::check_time};
 use crate::{
     Address, AddressPath, Amount, Asset, DepositId, Digest, PersonId, Refusal, Rule, State, Stream,
     Timestamp, WalletId,
@@ -241,9 +241,9 @@ pub(super) fn check_unpaid(state: &State, transfer: &Transfer) -> Result<(), Ref
 
 /// Refuses to credit or withhold a deposit until observers agree about it.
 pub fn check_deposit_observed(state: &State, id: DepositId) -> Result<(), Refusal> {
-    let seen = custody::seen(state, id)?;
+    let seen = deposits::seen(state, id)?;
     // The wallet gets a UTXO together with its tokens, so these must be real too.
-    for (token, _) in custody::uncredited_tokens(state, seen)? {
+    for (token, _) in deposits::uncredited_tokens(state, seen)? {
         check(state, ChainFact::Deposit(token))?;
     }
     let fact = ChainFact::Deposit(id);

@@ -4,7 +4,7 @@
 //! stricter policy does.
 
 use super::{
-    Decided, calls, clearance, clients, custody, freeze, holds, own_node,
+    Decided, accounts, calls, clearance, clients, freeze, holds, own_node,
     proposal::{self, NewProposal},
 };
 use crate::{
@@ -65,13 +65,13 @@ pub(super) fn record_request(
     let NewProposal { id: proposal, maker, expires_at } = new_proposal;
     let charter = state.charter.in_force()?;
     let client = state.claim(intent.account)?.client;
-    custody::check_admitted(state, intent.asset)?;
+    accounts::check_admitted(state, intent.asset)?;
     if refills.is_some() && intent.call.is_some() {
         return Rule::InternalMove.refuse("a refill can't call a contract");
     }
     calls::check_request(state, intent)?;
     check_token(&charter.policy, intent)?;
-    custody::check_restricted(state, intent)?;
+    accounts::check_restricted(state, intent)?;
     freeze::check(state, intent)?;
     cancellation::check_wallet(state, intent)?;
     check_paying_wallet(state, &charter.policy, intent)?;

@@ -3,7 +3,7 @@
 use super::prelude::*;
 use crate::{
     Amount, DifferenceId,
-    decision::{credited_account, custody, observers},
+    decision::{credited_account, deposits, observers},
     deposit::{DepositSeen, Origin},
     observation::ChainFact,
     reconciliation::{self, DifferenceCredited, DifferenceKind, Gap},
@@ -53,7 +53,7 @@ impl Question for CreditDifference {
         let credited = DifferenceCredited { difference, proposal: approved.id, amount };
         let credit = reconciliation::Command::Credit(credited);
         let closed = ask(Stream::Reconciliation, &state.reconciliation, credit)?;
-        Ok(closed.and(custody::credit_at_once(state, &seen)?))
+        Ok(closed.and(deposits::credit_at_once(state, &seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

@@ -6,7 +6,7 @@ use crate::{
     AccountId, Address, Aggregate as _, DepositId, Digest,
     account::{self, Restricted},
     clearance::About,
-    decision::{check_deposit_observed, clearance, custody},
+    decision::{check_deposit_observed, clearance, deposits},
     deposit::{self, Deposit, WithheldOutcome},
 };
 
@@ -51,7 +51,7 @@ impl Question for Withhold {
             return state.ask_account(account, restrict);
         };
         // Whoever can spend a UTXO's native coins can spend its tokens too.
-        if let Some((token, _)) = custody::uncredited_tokens(state, seen)?.first() {
+        if let Some((token, _)) = deposits::uncredited_tokens(state, seen)?.first() {
             let reason = format!("decide first about deposit {token}, a token in the same output");
             return Rule::DepositState.refuse(reason);
         }
@@ -71,7 +71,7 @@ impl Question for Withhold {
         let is_new = !state.accounts.contains_key(&account);
         let commands = is_new.then_some(open).into_iter().chain([restrict, credit]);
         let account_events = decide_in_turn(state, account, commands)?;
-        Ok(deposit_events.and(account_events).and(custody::received(state, id, seen)?))
+        Ok(deposit_events.and(account_events).and(deposits::received(state, id, seen)?))
     }
 
     fn text(&self, state: &State, names: Names<'_>) -> Message {

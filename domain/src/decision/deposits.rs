@@ -1,196 +1,18 @@
-//! Accounts, wallets, addresses and deposits, and whether signers can be reached. The server first
-//! records a deposit that it sees in a block. The client and the wallet are credited once the
-//! deposit has enough confirmations, compliance has cleared it, and observers have seen it. A
-//! reorganisation can take it back.
+//! Rules for deposits. The server first records a deposit that it sees in a block. The client and
+//! the wallet are credited once the deposit has enough confirmations, has passed screening, and
+//! observers have attested to it. A reorg can revert it.
 
-use super::{Decided, Events, ask, clearance, moves, observers, own_node, tiers};
-use crate::{
-    AccountId, Address, AddressPath, Asset, Branch, ClientId, DepositId, Intent, Network, PersonId,
-    Refusal, Rule, SignatureKind, State, Stream, WalletId,
-    account::{self, NameRequested},
-    charter::Role,
-    deposit::{self, Deposit, DepositSeen, Origin},
-    key::{self, Custody, Protocol},
-    wallet::{
-        self, AddressDerived, Coin, Created, DerivedAddress, FundsReceived, FundsReversed, Holding,
-        OutPoint,
-    },
+use super::{
+    Decided, Events,
+    accounts::{can_credit, check_admitted, credited_account, open},
+    ask, clearance, moves, observers, own_node,
+    wallets::{balance_of, path_of},
 };
-
-/// The most accounts of a client, because signers keep them all in memory.
-const MAX_ACCOUNTS: u32 = 10_000;
-
-pub(super) fn open_account(
-    state: &State,
-    id: AccountId,
-    client: ClientId,
-    asset: Asset,
-    initiator: PersonId,
-) -> Decided {
-    state.charter.in_force()?.may(initiator, &[Role::Initiator])?;
-    open(state, id, client, asset)
-}
-
-fn open(state: &State, id: AccountId, client: ClientId, asset: Asset) -> Decided {
-    if !asset.is_native() {
-        check_admitted(state, asset)?;
-        let expected_id = AccountId::of(client, asset);
-        if id != expected_id {
-            let reason = format!("the client's account in {asset} has the id {expected_id}");
-            return Rule::AccountState.refuse(reason);
-        }
-    } else if crate::id::is_derived(id.0) {
-        // Otherwise it could take the id of an account in a token, and get its deposits as native
-        // coins.
-        let reason = "ids of UUID version 8 are for accounts in tokens: use a random one";
-        return Rule::AccountState.refuse(reason);
-    }
-    // Deposits open accounts in tokens, and must not be refused. There can't be many of these,
-    // because the policy names the tokens.
-    let is_limited = asset.is_native() || asset.item().is_some();
-    if is_limited && state.account_holders.get(&client).is_some_and(|count| *count >= MAX_ACCOUNTS)
-    {
-        let reason = format!("client {client} has {MAX_ACCOUNTS} accounts, and can't have more");
-        return Rule::CountLimit.refuse(reason);
-    }
-    state.ask_account(id, account::Command::Open { client, asset })
-}
-
-/// Checks that money which was withheld from a client goes where compliance officers said.
-pub(super) fn check_restricted(state: &State, intent: &Intent) -> Result<(), Refusal> {
-    for id in intent.payers() {
-        let only_to = &state.claim(id)?.only_to;
-        if let Some(to) = only_to.as_ref().filter(|to| **to != intent.destination) {
-            let reason = format!("the money in account {id} can only go to {to}");
-            return Rule::AccountRestricted.refuse(reason);
-        }
-    }
-    Ok(())
-}
-
-/// Records that a supervisor asked for a client's name. The log has neither names nor the answer.
-pub(super) fn request_name(state: &State, id: AccountId, requested: NameRequested) -> Decided {
-    state.charter.in_force()?.may(requested.person, &[Role::Regulator, Role::Auditor])?;
-    state.ask_account(id, account::Command::RequestName(requested))
-}
-
-/// Refuses tokens that the policy doesn't admit.
-pub(super) fn check_admitted(state: &State, asset: Asset) -> Result<(), Refusal> {
-    let tokens = &state.policy()?.tokens;
-    if asset.is_native() || tokens.get(asset).is_some() {
-        return Ok(());
-    }
-    let reason = if tokens.0.contains_key(&asset) {
-        format!("{asset} is a collection: name one of its items, such as {asset}#1")
-    } else {
-        format!("the policy doesn't admit {asset}: a quorum must add the token first")
-    };
-    Rule::TokenUnknown.refuse(reason)
-}
-
-/// Returns the account that gets a deposit at an address of account `owner`. For a token, this is
-/// the same client's account in that token.
-pub fn credited_account(
-    state: &State,
-    owner: AccountId,
-    asset: Asset,
-) -> Result<AccountId, Refusal> {
-    let claim = state.claim(owner)?;
-    Ok(if claim.asset == asset { owner } else { AccountId::of(claim.client, asset) })
-}
-
-/// Whether a client can be credited with an asset. Anybody can send thousands of worthless items of a collection, and
-/// each is an asset of its own that stays in the log. So an item counts only if the client's account in it was opened
-/// before.
-pub fn can_credit(state: &State, account: AccountId, asset: Asset) -> bool {
-    asset.item().is_none() || state.accounts.contains_key(&account)
-}
-
-/// Returns the kind of signature that keys of this protocol make for networks, if any.
-const fn signs_for(protocol: Protocol) -> Option<SignatureKind> {
-    match protocol {
-        Protocol::FrostSecp256k1Tr | Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
-            Some(SignatureKind::Taproot)
-        }
-        Protocol::Pkcs11Secp256k1 | Protocol::Dkls23Secp256k1 => Some(SignatureKind::Ecdsa),
-        Protocol::FrostEd25519 | Protocol::Pkcs11Ed25519 | Protocol::VaultEd25519 => {
-            Some(SignatureKind::Ed25519)
-        }
-        Protocol::Pkcs11P256 | Protocol::Pkcs11Rsa2048 => None,
-    }
-}
-
-pub(super) fn create_wallet(
-    state: &State,
-    id: WalletId,
-    created: Created,
-    initiator: PersonId,
-) -> Decided {
-    let Created { network, key: key_id, tier } = created;
-    let charter = state.charter.in_force()?;
-    charter.may(initiator, &[Role::Initiator])?;
-    let active = state.key(key_id).active()?;
-    let protocol = active.plan.protocol;
-    if signs_for(protocol) != Some(network.signs()) {
-        let reason = format!("a {} key can't sign for {network}", protocol.name());
-        return Rule::WalletState.refuse(reason);
-    }
-    tiers::check_network(network, tier)?;
-    tiers::check_clocks(charter, network, &active.all_signers())?;
-    tiers::check(state, active, tier, active.all_signers())?;
-    let events = state.ask_wallet(id, wallet::Command::Create(created))?;
-    Ok(events.and(state.ask_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
-}
-
-/// Whether a wallet has only its key's own address. On networks with accounts, other addresses
-/// belong to child keys, and an HSM signs only with the key itself.
-fn has_one_address(state: &State, holding: &Holding) -> Result<bool, Refusal> {
-    let key = state.key(holding.key).existing()?;
-    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.custody() != Custody::Shares)
-}
-
-/// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
-/// same again.
-pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
-    let holding = state.holding(id)?;
-    let is_single = has_one_address(state, holding)?;
-    Ok(AddressPath {
-        branch,
-        index: if is_single { 0 } else { holding.addresses.next_index(branch) },
-    })
-}
-
-pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> Decided {
-    let holding = state.holding(id)?;
-    if let Some(owner) = derived.account {
-        let claim = state.claim(owner)?;
-        if claim.asset != holding.network.native_asset() {
-            let reason =
-                format!("the account is in {}, the wallet on {}", claim.asset, holding.network);
-            return Rule::AccountState.refuse(reason);
-        }
-    }
-    let requested = DerivedAddress { path: derived.path, account: derived.account };
-    let is_known = holding.addresses.get(&derived.address) == Some(&requested);
-    // A client needs only one address at our own node, because it can have many invoices.
-    if is_known && holding.network.has_own_node() {
-        holding.check_not_rotated()?;
-        return Ok(Events::default());
-    }
-    if holding.network.has_own_node() && derived.path == AddressPath::OWN {
-        own_node::check_owner(state, holding.network, derived.account)?;
-    }
-    if !holding.addresses.is_empty() && has_one_address(state, holding)? {
-        holding.check_not_rotated()?;
-        if is_known {
-            return Ok(Events::default());
-        }
-        let reason = "this wallet has only one address, and it belongs to another account: create \
-                       another wallet, with its own key";
-        return Rule::WalletSingleAddress.refuse(reason);
-    }
-    state.ask_wallet(id, wallet::Command::Derive(derived))
-}
+use crate::{
+    DepositId, Network, Refusal, Rule, State, Stream, account,
+    deposit::{self, Deposit, DepositSeen, Origin},
+    wallet::{self, Coin, FundsReceived, FundsReversed, Holding, OutPoint},
+};
 
 /// Records a deposit that the server saw on its chain.
 pub(super) fn see(state: &State, id: DepositId, seen: DepositSeen) -> Decided {
@@ -357,17 +179,6 @@ pub(crate) fn received(state: &State, id: DepositId, seen: &DepositSeen) -> Deci
         return Ok(Events::default());
     };
     state.ask_wallet(wallet, command)
-}
-
-pub(super) fn path_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
-    let unknown =
-        || Refusal::new(Rule::AddressState, format!("{address} is no address of the wallet"));
-    Ok(holding.addresses.get(address).ok_or_else(unknown)?.path)
-}
-
-/// The address whose balance has what arrives at this one.
-pub(super) fn balance_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
-    if holding.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(holding, address) }
 }
 
 fn outpoint(seen: &DepositSeen) -> Result<OutPoint, Refusal> {

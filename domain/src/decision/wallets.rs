@@ -1,0 +1,106 @@
+//! Rules for creating wallets and deriving their addresses.
+
+use super::{Decided, Events, own_node, tiers};
+use crate::{
+    Address, AddressPath, Branch, PersonId, Refusal, Rule, SignatureKind, State, WalletId,
+    charter::Role,
+    key::{self, Custody, Protocol},
+    wallet::{self, AddressDerived, Created, DerivedAddress, Holding},
+};
+
+/// Returns the kind of signature that keys of this protocol make for networks, if any.
+const fn signs_for(protocol: Protocol) -> Option<SignatureKind> {
+    match protocol {
+        Protocol::FrostSecp256k1Tr | Protocol::MultisigP2wsh | Protocol::MultisigP2tr => {
+            Some(SignatureKind::Taproot)
+        }
+        Protocol::Pkcs11Secp256k1 | Protocol::Dkls23Secp256k1 => Some(SignatureKind::Ecdsa),
+        Protocol::FrostEd25519 | Protocol::Pkcs11Ed25519 | Protocol::VaultEd25519 => {
+            Some(SignatureKind::Ed25519)
+        }
+        Protocol::Pkcs11P256 | Protocol::Pkcs11Rsa2048 => None,
+    }
+}
+
+pub(super) fn create_wallet(
+    state: &State,
+    id: WalletId,
+    created: Created,
+    initiator: PersonId,
+) -> Decided {
+    let Created { network, key: key_id, tier } = created;
+    let charter = state.charter.in_force()?;
+    charter.may(initiator, &[Role::Initiator])?;
+    let active = state.key(key_id).active()?;
+    let protocol = active.plan.protocol;
+    if signs_for(protocol) != Some(network.signs()) {
+        let reason = format!("a {} key can't sign for {network}", protocol.name());
+        return Rule::WalletState.refuse(reason);
+    }
+    tiers::check_network(network, tier)?;
+    tiers::check_clocks(charter, network, &active.all_signers())?;
+    tiers::check(state, active, tier, active.all_signers())?;
+    let events = state.ask_wallet(id, wallet::Command::Create(created))?;
+    Ok(events.and(state.ask_key(key_id, key::Command::Assign(key::Assigned { wallet: id }))?))
+}
+
+/// Whether a wallet has only its key's own address. On networks with accounts, other addresses
+/// belong to child keys, and an HSM signs only with the key itself.
+fn has_one_address(state: &State, holding: &Holding) -> Result<bool, Refusal> {
+    let key = state.key(holding.key).existing()?;
+    Ok(!holding.network.funds().has_utxos() && key.plan.protocol.custody() != Custody::Shares)
+}
+
+/// Returns the path of the wallet's next address on a branch. A wallet with one address gives the
+/// same again.
+pub fn next_path(state: &State, id: WalletId, branch: Branch) -> Result<AddressPath, Refusal> {
+    let holding = state.holding(id)?;
+    let is_single = has_one_address(state, holding)?;
+    Ok(AddressPath {
+        branch,
+        index: if is_single { 0 } else { holding.addresses.next_index(branch) },
+    })
+}
+
+pub(super) fn derive_address(state: &State, id: WalletId, derived: AddressDerived) -> Decided {
+    let holding = state.holding(id)?;
+    if let Some(owner) = derived.account {
+        let claim = state.claim(owner)?;
+        if claim.asset != holding.network.native_asset() {
+            let reason =
+                format!("the account is in {}, the wallet on {}", claim.asset, holding.network);
+            return Rule::AccountState.refuse(reason);
+        }
+    }
+    let requested = DerivedAddress { path: derived.path, account: derived.account };
+    let is_known = holding.addresses.get(&derived.address) == Some(&requested);
+    // A client needs only one address at our own node, because it can have many invoices.
+    if is_known && holding.network.has_own_node() {
+        holding.check_not_rotated()?;
+        return Ok(Events::default());
+    }
+    if holding.network.has_own_node() && derived.path == AddressPath::OWN {
+        own_node::check_owner(state, holding.network, derived.account)?;
+    }
+    if !holding.addresses.is_empty() && has_one_address(state, holding)? {
+        holding.check_not_rotated()?;
+        if is_known {
+            return Ok(Events::default());
+        }
+        let reason = "this wallet has only one address, and it belongs to another account: create \
+                       another wallet, with its own key";
+        return Rule::WalletSingleAddress.refuse(reason);
+    }
+    state.ask_wallet(id, wallet::Command::Derive(derived))
+}
+
+pub(super) fn path_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
+    let unknown =
+        || Refusal::new(Rule::AddressState, format!("{address} is no address of the wallet"));
+    Ok(holding.addresses.get(address).ok_or_else(unknown)?.path)
+}
+
+/// The address whose balance has what arrives at this one.
+pub(super) fn balance_of(holding: &Holding, address: &Address) -> Result<AddressPath, Refusal> {
+    if holding.network.has_own_node() { Ok(AddressPath::OWN) } else { path_of(holding, address) }
+}

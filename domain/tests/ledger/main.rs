@@ -58,6 +58,7 @@ mod rotation;
 mod rules;
 mod signer_programs;
 mod snapshots;
+mod spellings;
 mod statements;
 mod stuck;
 mod subjects;

@@ -20,8 +20,7 @@ fn place(branch: Branch, index: u32) -> AddressPath {
 fn key_at(words: &str, path: &[u32]) -> [u8; 33] {
     let seed = bip39::Mnemonic::parse(words).unwrap().to_seed("");
     let curve = bitcoin::key::Secp256k1::new();
-    let master =
-        bitcoin::bip32::Xpriv::new_master(bitcoin::NetworkKind::Main, &seed).unwrap();
+    let master = bitcoin::bip32::Xpriv::new_master(bitcoin::NetworkKind::Main, &seed).unwrap();
     let path: Vec<bitcoin::bip32::ChildNumber> = path.iter().map(|step| (*step).into()).collect();
     Xpub::from_priv(&curve, &master.derive_priv(&curve, &path).unwrap()).public_key.serialize()
 }
